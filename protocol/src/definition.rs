@@ -122,6 +122,8 @@ pub(crate) struct ProtocolDefinition {
     /// They return the shape of the messages, and those of the requests and responses.
     pub(crate) peer_shapes: fn() -> TypeShapes,
     pub(crate) client_shapes: fn() -> TypeShapes,
+    /// Whether an encoded request needs an administrator's password.
+    pub(crate) is_administrative: fn(&[u8]) -> bool,
     pub(crate) changes_members: bool,
     pub(crate) recovers_lost_data: bool,
 }
@@ -143,6 +145,11 @@ impl ProtocolDefinition {
             return Err(format!("`{name}` has several types of node: give it {declared} nodes, not {nodes}"));
         }
         Ok(())
+    }
+
+    /// Whether nodes can appear at new addresses, so that their hosts keep an address book.
+    pub(crate) fn has_address_book(&self) -> bool {
+        self.changes_members || self.recovers_lost_data
     }
 
     /// Returns the values that the settings have on real machines by default.

@@ -39,6 +39,7 @@ impl<S: TypedService> Protocol<S> {
             settings: BTreeMap::new(),
             peer_shapes: crate::types::peer_shapes::<S>,
             client_shapes: crate::types::client_shapes::<S>,
+            is_administrative: seedfast_typed::__private::is_administrative::<S>,
             changes_members: false,
             recovers_lost_data: false,
         };

@@ -5,9 +5,11 @@ use crate::journal::{Journal, Recovery};
 pub use crate::monitoring::{MonitoringRoutes, serve_monitoring, transport_counters};
 pub use crate::native::connections::Connections;
 pub use crate::native::frame;
-pub use crate::native::serve::{RequestRoute, serve_client};
+pub use crate::native::serve::{HostResponder, RequestRoute, serve_client};
 use crate::outbox::Outbox;
 use crate::runtime::clients::{Clients, Connection, Limits};
+pub use crate::transport::journals::supersedes;
+pub use crate::transport::mesh::directory::{MeshControl, PeerDirectory, open_without_registry};
 pub use crate::transport::mesh::{check_announcements, queue_overflows, report_queues};
 
 /// Returns the limits under which the resident memory for clients stays within `limits.total`. The rest is for what is

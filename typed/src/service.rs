@@ -60,6 +60,11 @@ impl<S: TypedService> Context<'_, S> {
     }
 }
 
+/// Whether these bytes are a request that only an administrator may send.
+pub fn is_administrative<S: TypedService>(request: &[u8]) -> bool {
+    decode_bounded(request, REQUEST_LEVELS).is_ok_and(|request| S::is_administrative(&request))
+}
+
 /// The [`Process`] of a [`TypedService`].
 pub struct ServingProcess<S>(pub Typed<S>);
 

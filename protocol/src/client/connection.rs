@@ -1,12 +1,15 @@
 //! A client's connection to one node.
 
+use super::socket::{ClientSocket, block_on, time_left};
 use crate::serve::introduction::NodeIntroduction;
 use crate::stack::{INTRODUCE, greeting};
-use seedfast_boundary::{Buffer, NodeId, SessionId};
-use seedfast_node::__private::access::{Access, BlockingStream, send_password, spellings};
+use seedfast_boundary::checksum::xxh3_64;
+use seedfast_boundary::{NodeId, SessionId};
+use seedfast_node::__private::access::{Access, BlockingStream, ClientCipher, spellings};
 use seedfast_runtime::__private::frame::{put_request, take_answer};
 use seedfast_typed::__private::MALFORMED_REQUEST;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
+use std::sync::mpsc::{self, TryRecvError};
 use std::time::{Duration, Instant};
 
 /// Maximum idle time of a connection that is reused. A firewall or a reboot ends a connection without notice, and a
@@ -15,15 +18,30 @@ const MAX_IDLE: Duration = Duration::from_secs(5);
 /// Maximum number of bytes per read.
 const READ: usize = 8 << 10;
 
-pub(super) struct NodeConnection {
-    stream: BlockingStream,
+/// The interval at which a survey checks for replies.
+const SURVEY_INTERVAL: Duration = Duration::from_millis(1);
+
+/// What a client needs to open connections.
+#[derive(Clone)]
+pub(crate) struct NodeDialer {
+    pub(crate) protocol: String,
+    pub(crate) access: Access,
+}
+
+pub(super) struct NodeConnection<T> {
+    socket: T,
+    cipher: ClientCipher,
+    /// The node that the greeting named.
+    pub(super) node: NodeId,
+    /// The latest introduction, until the client takes it. A node of 0.1.5 sends none.
+    pub(super) introduction: Option<NodeIntroduction>,
     received: Vec<u8>,
     /// The number of the last request.
     pub(super) sequence: u64,
     last_used: Instant,
 }
 
-pub(super) enum ConnectFailure {
+pub(crate) enum ConnectFailure {
     Unreachable(String),
     /// The address, the certificate or the password is wrong.
     Rejected(String),
@@ -40,102 +58,206 @@ impl From<io::Error> for ConnectFailure {
     }
 }
 
-impl NodeConnection {
-    /// Connects, checks the greeting, and sends the password if the node needs one. A node of 0.1.5 has no introduction.
-    pub(super) fn open(
-        access: &Access,
+impl NodeDialer {
+    /// Connects, checks the greeting, sends the password if the node needs one, and asks for its introduction.
+    pub(super) async fn open<T: ClientSocket>(
+        &self,
         address: &str,
-        protocol: &str,
-        node: NodeId,
         deadline: Instant,
-    ) -> Result<(Self, Option<NodeIntroduction>), ConnectFailure> {
-        let mut passwords = spellings(access).iter();
-        loop {
-            let mut stream = access.connect(address, time_left(deadline)?)?;
-            let mut bytes = [0; greeting::LENGTH];
-            stream.read_exact(&mut bytes).map_err(|error| {
-                let why = describe(&error);
-                ConnectFailure::Unreachable(format!(
-                    "no greeting ({why}): check the port, and whether it needs TLS"
-                ))
-            })?;
-            let needs_password = greeting::check(&bytes, protocol, node).map_err(ConnectFailure::Rejected)?;
-            let is_admitted = match passwords.next() {
-                _ if !needs_password => true,
-                Some(password) => send_password(&mut stream, password)?,
-                None => {
-                    return Err(ConnectFailure::Rejected("it needs a password: name a password file".into()));
-                }
-            };
-            if is_admitted {
-                let mut connection =
-                    NodeConnection { stream, received: Vec::new(), sequence: 0, last_used: Instant::now() };
-                let introduction = connection.ask_for_introduction(deadline)?;
-                return Ok((connection, introduction));
+    ) -> Result<NodeConnection<T>, ConnectFailure> {
+        let rejected = |why: &str| ConnectFailure::Rejected(why.to_owned());
+        let mut passwords = spellings(&self.access).iter();
+        let mut connection = loop {
+            let (mut connection, needs_password) = self.connect(address, deadline).await?;
+            if !needs_password {
+                break connection;
+            }
+            let password =
+                passwords.next().ok_or_else(|| rejected("it needs a password: name a password file"))?;
+            connection
+                .write([&(password.len() as u32).to_le_bytes(), password.as_bytes()].concat(), deadline)
+                .await?;
+            if connection.read_exactly(deadline).await? == [1] {
+                break connection;
             }
             if passwords.len() == 0 {
-                return Err(ConnectFailure::Rejected(
-                    "the password was refused: check the password file".into(),
-                ));
+                return Err(rejected("the password was refused: check the password file"));
             }
+        };
+        connection.send(INTRODUCE, deadline).await?;
+        let response = connection.receive_frame(deadline).await?;
+        connection.introduction = NodeIntroduction::decode(&response);
+        if connection.introduction.is_none() && response != MALFORMED_REQUEST {
+            return Err(rejected("its introduction has an unknown format: use a newer client"));
         }
+        Ok(connection)
     }
 
-    fn ask_for_introduction(
-        &mut self,
+    /// Returns a connection after its greeting, and whether it needs a password.
+    async fn connect<T: ClientSocket>(
+        &self,
+        address: &str,
         deadline: Instant,
-    ) -> Result<Option<NodeIntroduction>, ConnectFailure> {
-        self.send(INTRODUCE, deadline)?;
-        let response = self.receive(deadline)?;
-        match NodeIntroduction::decode(&response) {
-            None if *response != *MALFORMED_REQUEST => Err(ConnectFailure::Rejected(
-                "its introduction has an unknown format: use a newer client".into(),
+    ) -> Result<(NodeConnection<T>, bool), ConnectFailure> {
+        let mut connection = NodeConnection {
+            socket: T::connect(address, time_left(deadline)?).await?,
+            cipher: ClientCipher::new(&self.access, address)?,
+            node: NodeId(0),
+            introduction: None,
+            received: Vec::new(),
+            sequence: 0,
+            last_used: Instant::now(),
+        };
+        let bytes = connection.read_exactly(deadline).await.map_err(|error| match error.into() {
+            ConnectFailure::Unreachable(why) => ConnectFailure::Unreachable(format!(
+                "no greeting ({why}): check the port, and whether it needs TLS"
             )),
-            introduction => Ok(introduction),
+            rejected => rejected,
+        })?;
+        let (node, needs_password) =
+            greeting::check(&bytes, &self.protocol).map_err(ConnectFailure::Rejected)?;
+        Ok((NodeConnection { node, ..connection }, needs_password))
+    }
+
+    /// Returns the node at an address, and its introduction. It blocks.
+    pub(crate) fn ask(
+        &self,
+        address: &str,
+        timeout: Duration,
+    ) -> Result<(NodeId, Option<NodeIntroduction>), ConnectFailure> {
+        let connection = block_on(self.open::<BlockingStream>(address, Instant::now() + timeout))?;
+        Ok((connection.node, connection.introduction))
+    }
+
+    /// Asks nodes for their introductions until `is_enough` holds for a reply. It asks all at once, so that one which hangs
+    /// delays no other.
+    pub(super) async fn survey<T: ClientSocket>(
+        &self,
+        nodes: Vec<(NodeId, String)>,
+        deadline: Instant,
+        mut is_enough: impl FnMut(SurveyReply) -> bool,
+    ) {
+        let (sender, receiver) = mpsc::channel();
+        for (expected, address) in nodes {
+            let (sender, dialer) = (sender.clone(), self.clone());
+            T::spawn(async move {
+                if let Ok(NodeConnection { node, introduction: Some(found), .. }) =
+                    dialer.open::<T>(&address, deadline).await
+                {
+                    let _ = sender.send(SurveyReply { expected, node, found });
+                }
+            });
         }
-    }
-
-    /// Whether an idle connection is still open. If bytes have arrived, its end may be behind them.
-    pub(super) fn is_reusable(&self) -> bool {
-        let socket = self.stream.socket();
-        self.last_used.elapsed() < MAX_IDLE
-            && socket.set_nonblocking(true).is_ok()
-            && socket.peek(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
-            && socket.set_nonblocking(false).is_ok()
-    }
-
-    /// Sends a request with the next sequence number.
-    pub(super) fn send(&mut self, request: &[u8], deadline: Instant) -> io::Result<()> {
-        self.sequence += 1;
-        self.last_used = Instant::now();
-        let mut frame = Vec::new();
-        put_request(&mut frame, SessionId::NONE, self.sequence, request);
-        self.stream.socket().set_write_timeout(Some(time_left(deadline)?))?;
-        self.stream.send(&frame)
-    }
-
-    /// Waits for the next response.
-    pub(super) fn receive(&mut self, deadline: Instant) -> io::Result<Buffer> {
-        let mut bytes = [0; READ];
+        drop(sender);
         loop {
-            let response =
-                take_answer(&mut self.received).map_err(|_| io::Error::other("its response is too long"))?;
-            if let Some(response) = response {
-                return Ok(response);
-            }
-            self.stream.socket().set_read_timeout(Some(time_left(deadline)?))?;
-            match self.stream.read(&mut bytes)? {
-                0 => return Err(ErrorKind::UnexpectedEof.into()),
-                count => self.received.extend_from_slice(&bytes[..count]),
+            match receiver.try_recv().map(&mut is_enough) {
+                Ok(false) => {}
+                Err(TryRecvError::Empty) if Instant::now() < deadline => T::sleep(SURVEY_INTERVAL).await,
+                Ok(true) | Err(_) => return,
             }
         }
     }
 }
 
-/// Returns the time until `deadline` as a timeout for a socket, which must not be zero.
-fn time_left(deadline: Instant) -> io::Result<Duration> {
-    let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
+/// The introduction that `node` sent from the address of `expected`.
+pub(crate) struct SurveyReply {
+    pub(crate) expected: NodeId,
+    pub(crate) node: NodeId,
+    pub(crate) found: NodeIntroduction,
+}
+
+impl<T: ClientSocket> NodeConnection<T> {
+    /// Reads what has arrived on an idle connection, and returns whether it can take another request.
+    pub(super) fn check_idle(&mut self) -> bool {
+        let mut bytes = [0; READ];
+        loop {
+            loop {
+                match self.take_frame() {
+                    Ok(Some(frame)) => _ = self.note_introduction(&frame),
+                    Ok(None) => break,
+                    Err(_) => return false,
+                }
+            }
+            if let Err(error) =
+                self.socket.read_now(&mut bytes).and_then(|count| self.accept(&bytes[..count]))
+            {
+                return error.kind() == ErrorKind::WouldBlock && self.last_used.elapsed() < MAX_IDLE;
+            }
+        }
+    }
+
+    /// Sends a request with the next sequence number.
+    pub(super) async fn send(&mut self, request: &[u8], deadline: Instant) -> io::Result<()> {
+        self.sequence += 1;
+        self.last_used = Instant::now();
+        let mut frame = Vec::new();
+        put_request(&mut frame, SessionId::NONE, self.sequence, request);
+        self.write(frame, deadline).await
+    }
+
+    /// Waits for the next frame that is no introduction.
+    pub(super) async fn receive(&mut self, deadline: Instant) -> io::Result<Vec<u8>> {
+        loop {
+            let frame = self.receive_frame(deadline).await?;
+            if !self.note_introduction(&frame) {
+                return Ok(frame);
+            }
+        }
+    }
+
+    /// Keeps a frame that is an introduction. A response could begin like one, but it has a checksum.
+    fn note_introduction(&mut self, frame: &[u8]) -> bool {
+        let has_checksum =
+            || frame.split_last_chunk().is_some_and(|(body, sum)| xxh3_64(body).to_le_bytes() == *sum);
+        let Some(found) = NodeIntroduction::decode(frame).filter(|_| !has_checksum()) else { return false };
+        self.introduction = Some(found);
+        true
+    }
+
+    async fn receive_frame(&mut self, deadline: Instant) -> io::Result<Vec<u8>> {
+        loop {
+            if let Some(frame) = self.take_frame()? {
+                return Ok(frame);
+            }
+            self.read_more(deadline).await?;
+        }
+    }
+
+    fn take_frame(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let frame =
+            take_answer(&mut self.received).map_err(|_| io::Error::other("its response is too long"))?;
+        Ok(frame.map(|frame| frame.to_vec()))
+    }
+
+    async fn read_exactly<const N: usize>(&mut self, deadline: Instant) -> io::Result<[u8; N]> {
+        loop {
+            if let Some(&bytes) = self.received.first_chunk() {
+                self.received.drain(..N);
+                return Ok(bytes);
+            }
+            // This continues the handshake of TLS.
+            self.write(Vec::new(), deadline).await?;
+            self.read_more(deadline).await?;
+        }
+    }
+
+    async fn read_more(&mut self, deadline: Instant) -> io::Result<()> {
+        let mut bytes = vec![0; READ];
+        let count = self.socket.read(&mut bytes, time_left(deadline)?).await?;
+        self.accept(&bytes[..count])
+    }
+
+    fn accept(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if bytes.is_empty() {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        self.cipher.decrypt(bytes, &mut self.received)
+    }
+
+    async fn write(&mut self, plain: Vec<u8>, deadline: Instant) -> io::Result<()> {
+        let bytes = self.cipher.encrypt(plain)?;
+        self.socket.write_all(&bytes, time_left(deadline)?).await
+    }
 }
 
 pub(super) fn is_timeout(error: &io::Error) -> bool {

@@ -3,15 +3,16 @@
 //! A name decides that exactly. A list of addresses does not, because it may leave nodes out or lead through a proxy.
 //! So before its first request the client asks the listed nodes, and then keeps to the cluster that fits best.
 
-use super::connection::{ConnectFailure, NodeConnection};
+use super::connection::{NodeDialer, SurveyReply};
+use super::socket::ClientSocket;
 use crate::serve::introduction::NodeIntroduction;
+use crate::serve::members::member_at;
+use crate::stack::book::AddressBook;
 use seedfast_boundary::{ClusterId, NodeId};
-use seedfast_node::__private::access::Access;
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
-use std::sync::mpsc;
-use std::thread;
 use std::time::Instant;
 
+#[derive(Clone)]
 pub(super) enum ExpectedCluster {
     /// No list was given, so the first node decides.
     Any,
@@ -47,6 +48,33 @@ fn fit(list: &Cluster, node: NodeId, members: &Cluster) -> ListFit {
     }
 }
 
+/// Returns the fit of a cluster whose nodes change. A list of any age fits, so former nodes and addresses count.
+fn fit_book(list: &Cluster, reply: &SurveyReply, book: &AddressBook) -> ListFit {
+    let stated = |listed: &ClusterMember| {
+        let known =
+            book.entries.get(&listed.node)?.addresses().filter_map(|address| member_at(listed.node, address));
+        known.max_by_key(|known| known.clients == listed.clients)
+    };
+    let nodes = Cluster { replicas: list.replicas.iter().filter_map(stated).collect() };
+    // A listed spare may not have run yet. One equal address proves nothing, because that is the one a stranger took.
+    if nodes.replicas.len() > 1 && fit(&nodes, reply.expected, list) == ListFit::Equal {
+        return ListFit::Equal;
+    }
+    fit(list, reply.expected, &nodes)
+}
+
+fn rate(list: &Cluster, reply: &SurveyReply) -> (ClusterId, ListFit) {
+    let fit = match &reply.found.book {
+        Some(book) => fit_book(list, reply, book),
+        None => fit(list, reply.expected, &reply.found.founders),
+    };
+    // Another node counts only if it is the successor at that address.
+    (
+        reply.found.cluster,
+        if reply.node == reply.expected || fit == ListFit::Equal { fit } else { ListFit::Foreign },
+    )
+}
+
 /// Returns the cluster that the replies of some of the `listed` nodes show, and whether further ones can be skipped.
 fn choose(replies: &[(ClusterId, ListFit)], listed: usize) -> Option<(ClusterId, bool)> {
     let candidates = || replies.iter().filter(|(_, fit)| *fit != ListFit::Foreign);
@@ -61,81 +89,47 @@ fn choose(replies: &[(ClusterId, ListFit)], listed: usize) -> Option<(ClusterId,
 }
 
 /// Returns the cluster that a list stands for, given all of its nodes that have responded.
-pub(crate) fn listed_cluster<'a>(
-    list: &Cluster,
-    found: impl Iterator<Item = (NodeId, &'a NodeIntroduction)>,
-) -> Option<ClusterId> {
-    let replies: Vec<_> =
-        found.map(|(node, found)| (found.cluster, fit(list, node, &found.members))).collect();
+pub(crate) fn listed_cluster(list: &Cluster, found: impl Iterator<Item = SurveyReply>) -> Option<ClusterId> {
+    let replies: Vec<_> = found.map(|reply| rate(list, &reply)).collect();
     choose(&replies, list.replicas.len()).map(|(cluster, _)| cluster)
 }
 
 impl ExpectedCluster {
-    /// Checks the node at the other end of a new connection.
-    pub(super) fn admit(
-        &mut self,
-        node: NodeId,
-        found: &NodeIntroduction,
-        access: &Access,
-        protocol: &str,
-        deadline: Instant,
-    ) -> Result<(), ConnectFailure> {
-        let name = found.name.as_ref().map(|name| format!("`{name}`, ")).unwrap_or_default();
-        let other = format!("another cluster ({name}{})", found.members);
-        let expected = match self {
-            ExpectedCluster::Any => Some(found.cluster),
-            ExpectedCluster::Known(cluster) => Some(*cluster),
-            ExpectedCluster::Named(name) => (found.name.as_ref() == Some(name)).then_some(found.cluster),
-            ExpectedCluster::Listed(list) => {
-                // More nodes may respond at the next attempt.
-                let unclear =
-                    format!("it seems to belong to {other}: correct the list, or give the cluster's name");
-                Some(
-                    survey(list, node, found, access, protocol, deadline)
-                        .ok_or(ConnectFailure::Unreachable(unclear))?,
-                )
+    /// Whether a node belongs to the client's cluster. A list has to be [resolved](identify) first.
+    pub(super) fn admit(&mut self, found: &NodeIntroduction) -> bool {
+        match self {
+            ExpectedCluster::Any => {
+                *self = ExpectedCluster::Known(found.cluster);
+                true
             }
-        };
-        if let Some(cluster) = expected.filter(|_| !matches!(self, ExpectedCluster::Named(_))) {
-            *self = ExpectedCluster::Known(cluster);
+            ExpectedCluster::Known(cluster) => *cluster == found.cluster,
+            ExpectedCluster::Named(name) => found.name.as_ref() == Some(name),
+            ExpectedCluster::Listed(_) => false,
         }
-        if expected != Some(found.cluster) {
-            return Err(ConnectFailure::Rejected(format!("it belongs to {other}: check the address")));
-        }
-        Ok(())
     }
 }
 
-/// Asks the other listed nodes at once, so that one which hangs delays nothing while a majority responds.
-fn survey(
+/// Asks the other listed nodes after the first has replied, and returns the cluster that the list means.
+pub(super) async fn identify<T: ClientSocket>(
     list: &Cluster,
-    first: NodeId,
-    found: &NodeIntroduction,
-    access: &Access,
-    protocol: &str,
+    first: &SurveyReply,
+    dialer: &NodeDialer,
     deadline: Instant,
 ) -> Option<ClusterId> {
     // The request needs the other half.
     let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
-    let (sender, receiver) = mpsc::channel();
-    for member in list.replicas.iter().filter(|member| member.node != first).cloned() {
-        let (sender, access, protocol) = (sender.clone(), access.clone(), protocol.to_owned());
-        // Without a thread, the node counts as unreachable.
-        let _ = thread::Builder::new().spawn(move || {
-            let opened =
-                NodeConnection::open(&access, &member.clients.to_string(), &protocol, member.node, deadline);
-            if let Ok((_, Some(introduction))) = opened {
-                let _ = sender.send((member.node, introduction));
-            }
-        });
-    }
-    drop(sender);
-    let mut replies = vec![(found.cluster, fit(list, first, &found.members))];
-    while !matches!(choose(&replies, list.replicas.len()), Some((_, true)))
-        && let Ok((node, reply)) = receiver.recv_timeout(deadline.saturating_duration_since(Instant::now()))
-    {
-        replies.push((reply.cluster, fit(list, node, &reply.members)));
-    }
+    let others = list
+        .replicas
+        .iter()
+        .filter(|member| member.node != first.expected)
+        .map(|member| (member.node, member.clients.to_string()))
+        .collect();
+    let mut replies = vec![rate(list, first)];
+    let is_decided = |reply| {
+        replies.push(rate(list, &reply));
+        matches!(choose(&replies, list.replicas.len()), Some((_, true)))
+    };
+    dialer.survey::<T>(others, deadline, is_decided).await;
     choose(&replies, list.replicas.len()).map(|(cluster, _)| cluster)
 }
 
@@ -150,6 +144,15 @@ mod tests {
         let fits = ["0=a:1", "0=proxy:1,1=proxy:2", "0=a:1,1=c:1", "0=proxy:1,2=proxy:3"]
             .map(|list| fit(&list.parse().unwrap(), NodeId(0), &members));
         assert_eq!(fits, [Equal, Translated, Contradicting, Foreign]);
+    }
+
+    #[test]
+    fn a_list_may_have_former_nodes_former_addresses_and_future_spares() {
+        let found = NodeIntroduction::decode(include_bytes!("../../tests/fixtures/introduction-1")).unwrap();
+        let reply = SurveyReply { expected: NodeId(0), node: NodeId(0), found };
+        let fits = ["0=a:7300,2=c:7300", "0=a:7300,1=b:7300,9=z:1", "0=a:7300,9=z:1", "0=a:7300,2=z:1"]
+            .map(|list| rate(&list.parse().unwrap(), &reply).1);
+        assert_eq!(fits, [Equal, Equal, Foreign, Contradicting]);
     }
 
     #[test]

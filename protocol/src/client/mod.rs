@@ -1,40 +1,50 @@
-//! The blocking client with which applications call a protocol.
+//! The clients with which applications call a protocol: a blocking one, and one for Tokio.
+//!
+//! They differ only in their `socket`. Each runs a `call` over `connection`s to the nodes of its `routes`, whose cluster
+//! `identity` decides.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
 
+mod call;
 mod connection;
 mod identity;
+mod routes;
+mod socket;
 mod status;
+#[cfg(feature = "tokio")]
+mod tokio;
 
+#[cfg(feature = "tokio")]
+pub use self::tokio::TokioClient;
+pub(crate) use connection::{ConnectFailure, NodeDialer, SurveyReply};
 pub(crate) use identity::listed_cluster;
 pub(crate) use status::ask_for_status;
 
-use crate::retry::{ATTEMPT_TIMEOUT, AttemptFailure, RequestAttempts};
+use crate::retry::ATTEMPT_TIMEOUT;
 use crate::serve::members::{DEFAULT_PORT, loopback};
-use crate::types::{ADVICE, client_shapes};
-use connection::{ConnectFailure, NodeConnection};
+use crate::types::client_shapes;
+use call::PendingCall;
 use identity::ExpectedCluster;
-use seedfast_boundary::{BufferMut, NodeId, PeerSet};
-use seedfast_node::__private::access::Access;
+use routes::ClientRoutes;
+use seedfast_boundary::NodeId;
+use seedfast_node::__private::access::{Access, BlockingStream};
 use seedfast_node::__private::cluster::Cluster;
-use seedfast_typed::__private::{MALFORMED_REQUEST, MAX_REQUEST, TypeShapes};
-use seedfast_typed::{Disposition, TypedService, decode, encode};
-use std::collections::BTreeMap;
+use seedfast_typed::__private::TypeShapes;
+use seedfast_typed::TypedService;
+use socket::{ClientSocket, block_on};
 use std::marker::PhantomData;
 use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use std::{fmt, io, thread};
+use std::{fmt, io};
 
-/// Maximum number of attempts of one call that have timed out, and whose responses are still accepted. The oldest stay.
-const MAX_OVERDUE: usize = 8;
-/// The time for which the client waits on each connection in turn, while it has several.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Longer timeouts are cut to a century, so that a deadline cannot overflow.
 const MAX_TIMEOUT: Duration = Duration::from_hours(100 * 365 * 24);
 
 /// A client that sends one request at a time. Give each thread its own.
 ///
 /// It follows redirects and retries by the same rules as simulated clients: a request that may have been executed is
-/// sent again only if it [is idempotent](TypedService::is_idempotent).
+/// sent again only if it [is idempotent](TypedService::is_idempotent). If the protocol
+/// [changes its members](crate::Protocol::changes_members), the client follows them beyond its list.
 ///
 /// ```no_run
 /// # use seedfast_protocol::{CallError, Client, prelude::TypedService};
@@ -48,19 +58,43 @@ const MAX_TIMEOUT: Duration = Duration::from_hours(100 * 365 * 24);
 /// # Ok(()) }
 /// ```
 pub struct Client<S> {
-    protocol: String,
-    cluster: Cluster,
-    expected: ExpectedCluster,
+    core: ClientCore<BlockingStream>,
+    service: PhantomData<fn() -> S>,
+}
+
+/// The settings and the state of either client.
+struct ClientCore<T> {
+    dialer: NodeDialer,
     shapes: TypeShapes,
-    access: Access,
     timeout: Duration,
     attempt_timeout: Duration,
-    node: NodeId,
-    /// The connections on which no request is pending.
-    connections: BTreeMap<NodeId, NodeConnection>,
-    /// The attempts of the current call that have timed out. A request may simply take that long at every node.
-    overdue: Vec<(NodeId, NodeConnection)>,
-    service: PhantomData<fn() -> S>,
+    only: Option<NodeId>,
+    /// It is never locked while a call waits.
+    routes: Mutex<ClientRoutes<T>>,
+}
+
+impl<T: ClientSocket> ClientCore<T> {
+    fn routes(&self) -> MutexGuard<'_, ClientRoutes<T>> {
+        self.routes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn node(&self) -> NodeId {
+        self.routes().next
+    }
+
+    /// Returns a copy that shares nothing with this one.
+    fn without_connections<U>(&self) -> ClientCore<U> {
+        let ClientCore { timeout, attempt_timeout, only, .. } = *self;
+        let routes = Mutex::new(self.routes().without_connections());
+        ClientCore {
+            dialer: self.dialer.clone(),
+            shapes: self.shapes.clone(),
+            timeout,
+            attempt_timeout,
+            only,
+            routes,
+        }
+    }
 }
 
 /// Why a call has no result. The string describes the last attempt at each node.
@@ -71,39 +105,22 @@ pub enum CallError {
     NotExecuted(String),
     /// The request may have been executed, or may be executed later.
     InDoubt(String),
+    /// The request was not executed, because it needs an administrator's password.
+    Forbidden(String),
 }
 
 impl fmt::Display for CallError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            CallError::NotExecuted(why) => write!(f, "the request was not executed: {why}"),
+            CallError::NotExecuted(why) | CallError::Forbidden(why) => {
+                write!(f, "the request was not executed: {why}")
+            }
             CallError::InDoubt(why) => write!(f, "the request is in doubt: {why}"),
         }
     }
 }
 
 impl std::error::Error for CallError {}
-
-struct FailedAttempt {
-    failure: AttemptFailure,
-    why: String,
-    /// Whether the node would fail further attempts in the same way.
-    is_permanent: bool,
-}
-
-impl FailedAttempt {
-    fn transient(failure: AttemptFailure, why: String) -> Self {
-        FailedAttempt { failure, why, is_permanent: false }
-    }
-
-    fn broken(error: io::Error) -> Self {
-        FailedAttempt::transient(AttemptFailure::InDoubt, connection::describe(&error))
-    }
-
-    fn permanent(failure: AttemptFailure, why: impl Into<String>) -> Self {
-        FailedAttempt { failure, why: why.into(), is_permanent: true }
-    }
-}
 
 impl<S: TypedService> Client<S> {
     /// Creates a client of the protocol with this name. `cluster` is written as for `--cluster`, and may leave nodes
@@ -127,40 +144,48 @@ impl<S: TypedService> Client<S> {
 
     /// Creates a client that sends to the nodes of `cluster`. `given` is the whole list that the user wrote, if any.
     pub(crate) fn of(protocol: &str, cluster: Cluster, given: Option<Cluster>) -> Self {
-        Client {
-            protocol: protocol.to_owned(),
-            node: cluster.replicas[0].node,
-            cluster,
-            expected: given.map_or(ExpectedCluster::Any, ExpectedCluster::Listed),
+        let expected = given.map_or(ExpectedCluster::Any, ExpectedCluster::Listed);
+        let core = ClientCore {
+            dialer: NodeDialer { protocol: protocol.to_owned(), access: Access::default() },
             shapes: client_shapes::<S>(),
-            access: Access::default(),
             timeout: Duration::from_secs(10),
             attempt_timeout: ATTEMPT_TIMEOUT.into(),
-            overdue: Vec::new(),
-            connections: BTreeMap::new(),
-            service: PhantomData,
-        }
+            only: None,
+            routes: Mutex::new(ClientRoutes::new(cluster, expected)),
+        };
+        Client { core, service: PhantomData }
     }
 
     /// Uses only nodes that were formatted with this `--name`. Without it, the client infers its cluster from the nodes
     /// that respond first.
     #[must_use]
     pub fn with_cluster_name(self, name: &str) -> Self {
-        Client { expected: ExpectedCluster::Named(name.to_owned()), connections: BTreeMap::new(), ..self }
+        let list = self.core.routes().list.clone();
+        *self.core.routes() = ClientRoutes::new(list, ExpectedCluster::Named(name.to_owned()));
+        self
+    }
+
+    /// Sends requests only to this node, whether or not it is a member. The listed nodes may supply its address.
+    #[must_use]
+    pub fn with_only_node(mut self, node: NodeId) -> Self {
+        self.core.only = Some(node);
+        self
     }
 
     /// Sets the maximum duration of a call, including retries. The default is 10 s.
     #[must_use]
-    pub fn with_timeout(self, timeout: Duration) -> Self {
-        Client { timeout: timeout.min(MAX_TIMEOUT), ..self }
+    pub fn with_timeout(mut self, timeout: Duration) -> Self {
+        self.core.timeout = timeout.min(MAX_TIMEOUT);
+        self
     }
 
     /// Sets how long the client waits for a connection, or for the response to an idempotent request, before it tries
     /// another node. The default is 2 s, and a later response still completes the call. Other requests cannot be repeated,
     /// so they wait until the call times out.
     #[must_use]
-    pub fn with_attempt_timeout(self, timeout: Duration) -> Self {
-        Client { attempt_timeout: timeout.min(MAX_TIMEOUT), ..self }
+    pub fn with_attempt_timeout(mut self, timeout: Duration) -> Self {
+        self.core.attempt_timeout = timeout.min(MAX_TIMEOUT);
+        self
     }
 
     /// Uses TLS with the authorities in the PEM file `tls_ca`, and the first password in `password_file`.
@@ -168,176 +193,28 @@ impl<S: TypedService> Client<S> {
     /// # Errors
     /// A file cannot be used, or TLS is requested without the feature `tls`.
     pub fn with_credentials(self, tls_ca: Option<&Path>, password_file: Option<&Path>) -> io::Result<Self> {
-        let access = Access::from_files(tls_ca, password_file).map_err(invalid_input)?;
-        Ok(Client { access, connections: BTreeMap::new(), ..self })
+        let mut core = self.core.without_connections();
+        core.dialer.access = Access::from_files(tls_ca, password_file).map_err(invalid_input)?;
+        Ok(Client { core, ..self })
     }
 
     /// Returns the node at which the next call begins. After a successful call, that is the one that responded.
     pub fn node(&self) -> NodeId {
-        self.node
+        self.core.node()
     }
 
-    /// Sends a request, and returns the first response that is [completed](Disposition::Completed).
+    /// Sends a request, and returns the first response that is [completed](seedfast_typed::Disposition::Completed).
     ///
     /// # Errors
     /// There is no such response in time, or the request must not be sent again.
     pub fn call(&mut self, request: &S::Request) -> Result<S::Response, CallError> {
-        let bytes = encode(request, BufferMut::new());
-        if bytes.len() > MAX_REQUEST {
-            return Err(CallError::NotExecuted(format!(
-                "it has {} bytes, and the limit is {MAX_REQUEST}",
-                bytes.len()
-            )));
-        }
-        let result = self.retry(&bytes, S::is_idempotent(request));
-        // Closing a connection releases what its node holds for the request.
-        self.overdue.clear();
-        result
-    }
-
-    fn retry(&mut self, request: &[u8], is_idempotent: bool) -> Result<S::Response, CallError> {
-        let deadline = Instant::now() + self.timeout;
-        // A retry just before the deadline would only turn a request that was not executed into one in doubt.
-        let last_retry = deadline - self.attempt_timeout.min(self.timeout / 5);
-        let servers = self.cluster.voters();
-        let mut attempts = RequestAttempts::new(servers, self.node, is_idempotent);
-        let mut reasons = BTreeMap::new();
-        let mut unusable = PeerSet::EMPTY;
-        loop {
-            let failed = match self.attempt(request, is_idempotent, deadline) {
-                Ok(response) => return Ok(response),
-                Err(failed) => failed,
-            };
-            if let Some(response) = self.poll_overdue() {
-                return Ok(response);
-            }
-            reasons.insert(self.node, format!("node {} at {}: {}", self.node.0, self.address(), failed.why));
-            if failed.is_permanent {
-                unusable = unusable.with(self.node);
-            }
-            let pause = attempts.fail(failed.failure).map(|pause| Duration::from_nanos(pause.as_nanos()));
-            self.node = attempts.target();
-            match pause {
-                Some(pause) if unusable != servers && Instant::now() + pause < last_retry => {
-                    thread::sleep(pause)
-                }
-                _ => break,
-            }
-        }
-        while !self.overdue.is_empty() && Instant::now() < deadline {
-            if let Some(response) = self.poll_overdue() {
-                return Ok(response);
-            }
-        }
-        let why = reasons.into_values().collect::<Vec<_>>().join("; ");
-        Err(if attempts.is_in_doubt() { CallError::InDoubt(why) } else { CallError::NotExecuted(why) })
-    }
-
-    fn address(&self) -> String {
-        self.cluster.replica(self.node).expect("attempts go to members").clients.to_string()
-    }
-
-    fn attempt(
-        &mut self,
-        request: &[u8],
-        is_idempotent: bool,
-        deadline: Instant,
-    ) -> Result<S::Response, FailedAttempt> {
-        use AttemptFailure::{InDoubt, NotExecuted};
-        let attempt_deadline = deadline.min(Instant::now() + self.attempt_timeout);
-        let deadline = if is_idempotent { attempt_deadline } else { deadline };
-        // After an error the connection is dropped, which releases what the node holds for the request.
-        let mut connection = self.connect(attempt_deadline).map_err(|failure| match failure {
-            ConnectFailure::Unreachable(why) => FailedAttempt::transient(NotExecuted(None), why),
-            ConnectFailure::Rejected(why) => FailedAttempt::permanent(NotExecuted(None), why),
-        })?;
-        connection.send(request, deadline).map_err(FailedAttempt::broken)?;
-        let response = loop {
-            let until = if self.overdue.is_empty() { deadline } else { Instant::now() + POLL_INTERVAL };
-            if let Some(response) = Self::receive(&mut connection, until)? {
-                break response;
-            }
-            if let Some(response) = self.poll_overdue() {
-                return Ok(response);
-            }
-            if Instant::now() >= deadline {
-                self.overdue.truncate(MAX_OVERDUE - 1);
-                self.overdue.push((self.node, connection));
-                return Err(FailedAttempt::broken(io::ErrorKind::TimedOut.into()));
-            }
-        };
-        self.connections.insert(self.node, connection);
-        let failure = match S::disposition(&response) {
-            Disposition::Completed => return Ok(response),
-            Disposition::Redirect(node) => NotExecuted(node),
-            _ => InDoubt,
-        };
-        Err(FailedAttempt::transient(failure, format!("it responded {response:?}")))
-    }
-
-    /// Waits for the response to the last request of a connection. Returns `None` if it has not arrived in time.
-    fn receive(
-        connection: &mut NodeConnection,
-        until: Instant,
-    ) -> Result<Option<S::Response>, FailedAttempt> {
-        loop {
-            let bytes = match connection.receive(until) {
-                Err(error) if connection::is_timeout(&error) => return Ok(None),
-                received => received.map_err(FailedAttempt::broken)?,
-            };
-            if *bytes == *MALFORMED_REQUEST {
-                let why = "it cannot decode the request: build both programs with the same types";
-                return Err(FailedAttempt::permanent(AttemptFailure::NotExecuted(None), why));
-            }
-            let Ok((number, response)) = decode::<(u64, S::Response)>(&bytes) else {
-                let why = "its response cannot be decoded: build both programs with the same types";
-                return Err(FailedAttempt::permanent(AttemptFailure::InDoubt, why));
-            };
-            // Any other number belongs to a second response to an earlier request.
-            if number == connection.sequence {
-                return Ok(Some(response));
-            }
-        }
-    }
-
-    /// Returns the result of an attempt that has timed out, if one has arrived. Attempts that have failed are dropped.
-    fn poll_overdue(&mut self) -> Option<S::Response> {
-        for (node, mut connection) in std::mem::take(&mut self.overdue) {
-            match Self::receive(&mut connection, Instant::now() + POLL_INTERVAL) {
-                Ok(None) => self.overdue.push((node, connection)),
-                Ok(Some(response)) if S::disposition(&response) == Disposition::Completed => {
-                    self.node = node;
-                    return Some(response);
-                }
-                Ok(Some(_)) | Err(_) => {}
-            }
-        }
-        None
-    }
-
-    fn connect(&mut self, deadline: Instant) -> Result<NodeConnection, ConnectFailure> {
-        if let Some(connection) = self.connections.remove(&self.node).filter(NodeConnection::is_reusable) {
-            return Ok(connection);
-        }
-        let (connection, introduction) =
-            NodeConnection::open(&self.access, &self.address(), &self.protocol, self.node, deadline)?;
-        if let Some(found) = introduction {
-            self.expected.admit(self.node, &found, &self.access, &self.protocol, deadline)?;
-            self.shapes.compare(&found.shapes).map_err(|difference| {
-                ConnectFailure::Rejected(format!("it has other types ({difference}): {ADVICE}"))
-            })?;
-        } else if matches!(self.expected, ExpectedCluster::Named(_)) {
-            return Err(ConnectFailure::Rejected(
-                "it runs Seedfast 0.1.5, which states no name: upgrade it".into(),
-            ));
-        }
-        Ok(connection)
+        block_on(PendingCall::<S, _>::new(&self.core, request).run(Instant::now() + self.core.timeout))
     }
 }
 
 impl<S> fmt::Debug for Client<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Client({}, {})", self.protocol, self.cluster)
+        write!(f, "Client({}, {})", self.core.dialer.protocol, self.core.routes().list)
     }
 }
 

@@ -1,10 +1,11 @@
 //! Asks one node for its report.
 
-use super::connection::{ConnectFailure, NodeConnection, describe};
+use super::connection::{ConnectFailure, NodeDialer, describe};
+use super::socket::block_on;
 use crate::NodeStatus;
 use crate::serve::introduction::NodeIntroduction;
 use crate::stack::STATUS;
-use seedfast_node::__private::access::Access;
+use seedfast_node::__private::access::{Access, BlockingStream};
 use seedfast_node::__private::cluster::ClusterMember;
 use std::time::Instant;
 
@@ -14,11 +15,13 @@ pub(crate) fn ask_for_status(
     protocol: &str,
     deadline: Instant,
 ) -> Result<(NodeIntroduction, NodeStatus), String> {
-    let (mut connection, introduction) =
-        NodeConnection::open(access, &member.clients.to_string(), protocol, member.node, deadline)
-            .map_err(|(ConnectFailure::Unreachable(why) | ConnectFailure::Rejected(why))| why)?;
-    let introduction = introduction.ok_or("it runs, but Seedfast 0.1.5 reports no status: upgrade it")?;
-    let response = connection.send(STATUS, deadline).and_then(|()| connection.receive(deadline));
+    let dialer = NodeDialer { protocol: protocol.to_owned(), access: access.clone() };
+    let mut connection = block_on(dialer.open::<BlockingStream>(&member.clients.to_string(), deadline))
+        .map_err(|(ConnectFailure::Unreachable(why) | ConnectFailure::Rejected(why))| why)?;
+    let introduction =
+        connection.introduction.take().ok_or("it runs, but Seedfast 0.1.5 reports no status: upgrade it")?;
+    let response =
+        block_on(connection.send(STATUS, deadline)).and_then(|()| block_on(connection.receive(deadline)));
     let report = serde_json::from_slice(&response.map_err(|error| describe(&error))?)
         .map_err(|why| format!("its status cannot be read ({why}): use the program that it runs"))?;
     Ok((introduction, report))

@@ -13,7 +13,16 @@ impl RecordingFormat for ProtocolDefinition {
         let Some(header) = ProtocolHeader::decode(header)? else {
             return Err(format!("it is a recording of seedfast-kv, not of `{name}`: use `seedfast replay`"));
         };
-        let ProtocolHeader { protocol, release, cluster, node, incarnation, nodes, mut settings } = header;
+        let ProtocolHeader {
+            protocol,
+            release,
+            cluster,
+            node,
+            incarnation,
+            nodes,
+            has_lost_data,
+            mut settings,
+        } = header;
         if protocol != name {
             return Err(format!(
                 "it is a recording of the protocol `{protocol}`, not of `{name}`: replay it with that program"
@@ -30,16 +39,14 @@ impl RecordingFormat for ProtocolDefinition {
             let value = settings.entry((*name).to_owned()).or_insert(setting.default);
             rows.push(("setting", format!("{name}={value}{remark}")));
         }
-        let process = quietly(|| {
-            self.process(&NodeConfig {
-                origin: NodeOrigin::Founder,
-                node,
-                nodes,
-                settings,
-                has_transport: true,
-            })
-        })
-        .map_err(|why| format!("its node cannot be created: {why}"))?;
+        let origin = match has_lost_data {
+            true => NodeOrigin::LostData,
+            false if nodes.contains(node) => NodeOrigin::Founder,
+            false => NodeOrigin::Spare,
+        };
+        let process =
+            quietly(|| self.process(&NodeConfig { origin, node, nodes, settings, has_transport: true }))
+                .map_err(|why| format!("its node cannot be created: {why}"))?;
         let origin = RecordingOrigin { cluster, node, incarnation, rows, warning: None, other_commit: None };
         Ok(ReplaySubject { process, origin })
     }

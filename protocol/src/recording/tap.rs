@@ -1,6 +1,6 @@
 //! Records the turns of a node that serves.
 
-use crate::definition::NodeConfig;
+use crate::definition::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{ClusterId, Input, Now, OperationId, Output, Step};
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::record::{RecordOptions, WatchedRecorder};
@@ -32,6 +32,7 @@ impl RecordingTap {
             // The real runtime calls every incarnation the first.
             incarnation: tape.number as u32,
             nodes,
+            has_lost_data: config.origin == NodeOrigin::LostData,
             settings,
         };
         Ok(RecordingTap { recorder: Some(WatchedRecorder::new(&header.encode(), tape)), pending: Vec::new() })

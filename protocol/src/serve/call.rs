@@ -4,6 +4,7 @@ use super::options::CallArgs;
 use super::{members, notation};
 use crate::client::{CallError, Client};
 use crate::definition::ProtocolDefinition;
+use seedfast_boundary::NodeId;
 use seedfast_node::__private::cluster::Cluster;
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::shell::print_line;
@@ -22,6 +23,9 @@ pub(crate) fn call<S: TypedService>(
     if let Some(name) = &options.name {
         client = client.with_cluster_name(name);
     }
+    if let Some(node) = options.id {
+        client = client.with_only_node(node);
+    }
     let response = client.call(&request).map_err(|error| match error {
         CallError::NotExecuted(_) if options.id.is_some() => {
             ExitError::wrong(format!("{error}; leave out --id to follow redirects and try the other nodes"))
@@ -30,6 +34,9 @@ pub(crate) fn call<S: TypedService>(
             ExitError::wrong(format!("{error}; check that `local` or `serve` is running"))
         }
         CallError::NotExecuted(_) => ExitError::wrong(error.to_string()),
+        CallError::Forbidden(_) => {
+            ExitError::forbidden(format!("{error}; name its file with --password-file"))
+        }
         CallError::InDoubt(_) => ExitError::in_doubt(error.to_string()),
     })?;
     if options.verbose {
@@ -50,7 +57,10 @@ pub(crate) fn call<S: TypedService>(
 /// Returns the nodes to which the request may be sent.
 fn servers(definition: &ProtocolDefinition, options: &CallArgs) -> Result<Cluster, ExitError> {
     let mut cluster = members::or_default(definition, options.cluster.as_ref(), options.port)?;
-    if let Some(node) = options.id {
+    // With an address book, the other nodes may have to supply the address.
+    let has_fixed_address =
+        |node: &NodeId| !definition.has_address_book() || !definition.group_of(*node).serves_clients;
+    if let Some(node) = options.id.filter(has_fixed_address) {
         let unknown = |_| ExitError::usage(format!("there is no node {} in {cluster}: correct --id", node.0));
         cluster.replicas = vec![cluster.replica(node).map_err(unknown)?.clone()];
     }

@@ -1,27 +1,44 @@
 //! The data directory of a node. Only `format` and `local` create one: `serve` cannot distinguish a new node from one
 //! whose disk is lost or not mounted.
 //!
-//! `protocol/tests/fixtures/identity-1` shows the file `identity`. `name` is missing if the cluster has none.
+//! `protocol/tests/fixtures/identity-1` shows the file `identity`. `name` is missing if the cluster has none. A node
+//! that was formatted for a running cluster has format 2, as in `identity-2-spare`.
 
-use super::incarnation;
 use super::members::{self, LOCAL_NAME};
 use super::options::{DeviceArgs, FormatNodeArgs};
-use crate::definition::ProtocolDefinition;
+use super::{addresses, incarnation, join};
+use crate::definition::{NodeOrigin, ProtocolDefinition};
+use crate::stack::book::AddressBook;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
 use seedfast_node::__private::cluster::Cluster;
 use seedfast_node::__private::directory::{self, StorageKind};
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::identity::{self, IdentityFormat, MissingIdentityAdvice, UnusableIdentity};
 use seedfast_node::__private::size;
+use seedfast_runtime::journal::DeviceOrigin;
+use seedfast_runtime::transport::JournalId;
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use twox_hash::XxHash3_128;
 
 const FORMAT: IdentityFormat =
-    IdentityFormat { title: "seedfast protocol data directory", owner: "this program", newest: 1 };
+    IdentityFormat { title: "seedfast protocol data directory", owner: "this program", newest: 2 };
 /// Minimum size of a device in bytes.
 const MIN_SIZE: u64 = 1 << 20;
-/// The advice for a node that has lost its data. It would break its promises if it started afresh.
-pub(super) const IF_LOST: &str = "run the cluster without this node";
+/// The words for origins in the file.
+const ORIGINS: [(NodeOrigin, &str); 2] = [(NodeOrigin::Spare, "spare"), (NodeOrigin::LostData, "lost data")];
+
+/// Returns the advice for a node that has lost its data. It would break its promises if it started afresh.
+pub(super) fn if_lost(definition: &ProtocolDefinition) -> &'static str {
+    if definition.recovers_lost_data {
+        "create a new directory for this node with `format --rejoin`"
+    } else if definition.changes_members {
+        "remove this node from the members, and add one that `format --join` creates under a new id"
+    } else {
+        "run the cluster without this node"
+    }
+}
 
 /// The owner of a data directory.
 #[derive(Debug)]
@@ -30,13 +47,31 @@ pub(super) struct NodeIdentity {
     pub(super) cluster: ClusterId,
     pub(super) name: Option<String>,
     pub(super) node: NodeId,
-    /// The nodes at the time of formatting.
+    /// The founders, with their addresses at the time of formatting.
     pub(super) members: Cluster,
     pub(super) media: StorageKind,
     pub(super) size: u64,
     /// Identifies this formatting to the peers. It is stored here, because a protocol may have its own format on the
     /// device.
     pub(super) serial: u64,
+    pub(super) joined: Option<JoinedNode>,
+}
+
+/// How a node was formatted for a running cluster.
+#[derive(Clone, Debug)]
+pub(super) struct JoinedNode {
+    pub(super) origin: NodeOrigin,
+    pub(super) address: String,
+}
+
+/// Replaces a file of a data directory durably and atomically.
+pub(super) fn replace_file(data: &Path, name: &str, text: &str) -> io::Result<()> {
+    let draft = data.join(name).with_extension("new");
+    let mut file = directory::private_file().create(true).truncate(true).open(&draft)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(draft, data.join(name))?;
+    File::open(data)?.sync_all()
 }
 
 /// Returns the directory of one node within that of a local cluster.
@@ -59,14 +94,22 @@ fn cluster_id(protocol: &str, name: Option<&str>, members: &Cluster) -> ClusterI
 
 /// Runs `format`, and returns the line to print.
 pub(super) fn format(definition: &ProtocolDefinition, options: &FormatNodeArgs) -> Result<String, ExitError> {
-    let FormatNodeArgs { id, cluster, port, data, name, device } = options;
-    let name = name.as_deref().or(cluster.is_none().then_some(LOCAL_NAME));
-    let cluster = members::or_default(definition, cluster.as_ref(), *port)?;
-    members::check(definition, &cluster)?;
-    cluster.replica(*id).map_err(ExitError::usage)?;
+    let FormatNodeArgs { id, cluster, port, data, name, device, running } = options;
+    let (identity, book) = if running.origin() == NodeOrigin::Founder {
+        let name = name.as_deref().or(cluster.is_none().then_some(LOCAL_NAME));
+        let cluster = members::or_default(definition, cluster.as_ref(), *port)?;
+        members::check(definition, &cluster)?;
+        cluster.replica(*id).map_err(|why| match definition.changes_members {
+            true => ExitError::usage(format!("{why}; for a running cluster, use --join")),
+            false => ExitError::usage(why),
+        })?;
+        (NodeIdentity::new(definition, name, &cluster, *id, device), None)
+    } else {
+        let (identity, book) = join::prepare(definition, options)?;
+        (identity, Some(book))
+    };
     let data = data.clone().unwrap_or_else(|| default_directory(definition, *id));
-    let identity = NodeIdentity::new(definition, name, &cluster, *id, device);
-    identity.create(definition, &data)?;
+    identity.create(definition, &data, book.as_ref())?;
     Ok(format!(
         "{}: node {} of cluster {:032x}, with a device of {}",
         data.display(),
@@ -93,11 +136,30 @@ impl NodeIdentity {
             media: device.media(),
             size: device.bytes(),
             serial: directory::draw_serial(),
+            joined: None,
+        }
+    }
+
+    pub(super) fn origin(&self) -> NodeOrigin {
+        self.joined.as_ref().map_or(NodeOrigin::Founder, |joined| joined.origin)
+    }
+
+    /// Returns what identifies this formatting to the peers.
+    pub(super) fn journal(&self) -> JournalId {
+        let is_replacement = self.origin() == NodeOrigin::LostData;
+        JournalId {
+            serial: self.serial,
+            origin: if is_replacement { DeviceOrigin::Replacement } else { DeviceOrigin::Founding },
         }
     }
 
     /// Creates the data directory, or nothing.
-    pub(super) fn create(&self, definition: &ProtocolDefinition, data: &Path) -> Result<(), ExitError> {
+    pub(super) fn create(
+        &self,
+        definition: &ProtocolDefinition,
+        data: &Path,
+        book: Option<&AddressBook>,
+    ) -> Result<(), ExitError> {
         let NodeIdentity { cluster, node, serial, media, size, .. } = *self;
         directory::check_size(size, MIN_SIZE)?;
         let formatter = definition.group_of(node).formatter.clone();
@@ -105,19 +167,23 @@ impl NodeIdentity {
             Some(format) => format(cluster, node, geometry),
             None => crate::log::format(cluster, node, serial, geometry, None),
         };
-        directory::make(data, &self.encode(), &[incarnation::UNUSED], || {
+        directory::make(data, &self.encode(), &[incarnation::UNUSED, addresses::FILE], || {
             directory::create_journal(data, media, size, contents)?;
             incarnation::create(&data.join(incarnation::UNUSED))
+                .and_then(|()| book.map_or(Ok(()), |book| addresses::store(data, book)))
                 .map_err(|why| ExitError::usage(format!("{} cannot be created: {why}", data.display())))
         })
     }
 
     /// Reads the identity of a data directory of this protocol.
     pub(super) fn read(definition: &ProtocolDefinition, data: &Path) -> Result<Self, ExitError> {
+        let lost = if_lost(definition);
         let advice = MissingIdentityAdvice {
-            create: "create it with `format` if this node has never run, and otherwise put its data back",
+            create: &format!(
+                "create it with `format` if this node has never run, and otherwise put its data back; if that is lost, {lost}"
+            ),
             creators: "`format` or `local`",
-            lost: IF_LOST,
+            lost,
         };
         let mut identity = identity::read(data, &advice, NodeIdentity::parse)?;
         identity.size = super::grow::permitted_size(data).unwrap_or(identity.size);
@@ -133,7 +199,13 @@ impl NodeIdentity {
     }
 
     /// Checks that `data` belongs to this node of this cluster, and that its device is complete.
-    pub(super) fn check(&self, data: &Path, node: NodeId, cluster: &Cluster) -> Result<(), ExitError> {
+    pub(super) fn check(
+        &self,
+        definition: &ProtocolDefinition,
+        data: &Path,
+        node: NodeId,
+        cluster: &Cluster,
+    ) -> Result<(), ExitError> {
         let at = data.display();
         if cluster_id(&self.protocol, self.name.as_deref(), cluster) != self.cluster {
             return Err(ExitError::usage(format!(
@@ -151,7 +223,10 @@ impl NodeIdentity {
             data,
             self.size,
             true,
-            &format!("put the original back, which `grow --size` can enlarge; if it is lost, {IF_LOST}"),
+            &format!(
+                "put the original back, which `grow --size` can enlarge; if it is lost, {}",
+                if_lost(definition)
+            ),
         )
     }
 
@@ -165,12 +240,19 @@ impl NodeIdentity {
             media,
             size,
             serial,
+            joined,
         } = self;
-        let IdentityFormat { title, newest, .. } = FORMAT;
+        let title = FORMAT.title;
+        // A founder keeps format 1, so that 0.1.5 still opens its directory.
+        let (format, joined) =
+            match joined.as_ref().zip(ORIGINS.iter().find(|(origin, _)| *origin == self.origin())) {
+                Some((joined, (_, word))) => (2, format!("origin: {word}\naddress: {}\n", joined.address)),
+                None => (1, String::new()),
+            };
         let name = name.as_ref().map(|name| format!("name: {name}\n")).unwrap_or_default();
         identity::with_checksum(format!(
-            "{title}\nformat: {newest}\nprotocol: {protocol}\ncluster: {cluster:032x}\n{name}node: {node}\n\
-             members: {members}\nmedia: {}\nsize: {size}\nserial: {serial:016x}\n",
+            "{title}\nformat: {format}\nprotocol: {protocol}\ncluster: {cluster:032x}\n{name}node: {node}\n\
+             members: {members}\nmedia: {}\nsize: {size}\nserial: {serial:016x}\n{joined}",
             media.name()
         ))
     }
@@ -190,6 +272,13 @@ impl NodeIdentity {
             media: StorageKind::from_name(field("media")?)?,
             size: field("size")?.parse().ok()?,
             serial: u64::from_str_radix(field("serial")?, 16).ok()?,
+            joined: match field("origin") {
+                Some(word) => Some(JoinedNode {
+                    origin: ORIGINS.iter().find(|(_, known)| *known == word)?.0,
+                    address: field("address")?.to_owned(),
+                }),
+                None => None,
+            },
         })
     }
 }
@@ -197,6 +286,16 @@ impl NodeIdentity {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn identities_of_format_2_stay_valid() {
+        let spare = include_str!("../../tests/fixtures/identity-2-spare");
+        let lost = include_str!("../../tests/fixtures/identity-2-lost-data");
+        for (text, origin) in [(spare, NodeOrigin::Spare), (lost, NodeOrigin::LostData)] {
+            let stored = NodeIdentity::parse(text.as_bytes()).unwrap();
+            assert_eq!((stored.origin(), stored.encode().as_str()), (origin, text));
+        }
+    }
 
     #[test]
     fn identities_of_format_1_and_their_cluster_ids_stay_valid() {

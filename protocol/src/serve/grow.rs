@@ -50,7 +50,7 @@ pub(super) fn run(definition: &ProtocolDefinition, options: &GrowDeviceArgs) -> 
     let data = options.data.clone().or_else(|| Some(default_directory(definition, options.id?)));
     let data = data.ok_or_else(|| ExitError::usage("no node is named: add --id or --data"))?;
     let identity = NodeIdentity::read(definition, &data)?;
-    identity.check(&data, options.id.unwrap_or(identity.node), &identity.members)?;
+    identity.check(definition, &data, options.id.unwrap_or(identity.node), &identity.members)?;
     let (at, node) = (data.display(), identity.node);
     let refused = |why: Box<dyn Error>| ExitError::usage(format!("{at} cannot grow: {why}"));
     if definition.group_of(node).formatter.is_some() {

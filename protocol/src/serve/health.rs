@@ -100,7 +100,8 @@ impl ServerHealth {
 
     /// Returns the present members, and the version of that decision.
     fn members(&self) -> (PeerSet, u64) {
-        self.hosted.borrow().members
+        let roster = &self.hosted.borrow().roster;
+        (roster.members(), roster.version())
     }
 
     fn connected_peers(&self) -> PeerSet {
@@ -140,6 +141,9 @@ impl ServerHealth {
         }
         if !self.members().0.contains(self.node) {
             return Err("this node is not a member".into());
+        }
+        if !self.hosted.borrow().members.0.contains(self.node) {
+            return Err("this node has not caught up with the decision that added it".into());
         }
         self.ask("check_readiness", |process| process.check_readiness(now))?.map_err(shortened)
     }

@@ -3,10 +3,13 @@
 //! `protocol/tests/fixtures/introduction-1` shows the text: a title, fields, an empty line, and the shapes of requests
 //! and responses. Asking is optional. A node of 0.1.5 responds as to any malformed request.
 
-use seedfast_boundary::ClusterId;
-use seedfast_node::__private::cluster::Cluster;
+use super::members::member_at;
+use crate::stack::book::{AddressBook, parse_node};
+use seedfast_boundary::{ClusterId, PeerSet};
+use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use seedfast_node::__private::identity::field;
 use seedfast_typed::__private::TypeShapes;
+use std::fmt;
 
 const TITLE: &str = "seedfast node, format 1\n";
 
@@ -14,25 +17,54 @@ const TITLE: &str = "seedfast node, format 1\n";
 pub(crate) struct NodeIntroduction {
     pub(crate) cluster: ClusterId,
     pub(crate) name: Option<String>,
-    pub(crate) members: Cluster,
+    pub(crate) founders: Cluster,
+    /// The nodes that serve no clients.
+    pub(crate) internal: PeerSet,
+    /// It is `None` if the founders are the only nodes that the protocol can have.
+    pub(crate) book: Option<AddressBook>,
     pub(crate) shapes: TypeShapes,
 }
 
 impl NodeIntroduction {
+    /// Returns the present addresses of these nodes.
+    pub(crate) fn addresses(&self, nodes: PeerSet) -> Vec<ClusterMember> {
+        let address = |node| match &self.book {
+            Some(book) => member_at(node, &book.entries.get(&node)?.address),
+            None => self.founders.replica(node).ok().cloned(),
+        };
+        nodes.iter().filter_map(address).collect()
+    }
+
     pub(crate) fn encode(&self) -> String {
-        let NodeIntroduction { cluster: ClusterId(cluster), name, members, shapes } = self;
+        let NodeIntroduction { cluster: ClusterId(cluster), name, founders, internal, book, shapes } = self;
         let name = name.as_ref().map(|name| format!("name: {name}\n")).unwrap_or_default();
-        format!("{TITLE}cluster: {cluster:032x}\n{name}members: {members}\n\n{shapes}")
+        let internal: String = internal.iter().map(|node| format!("internal: {}\n", node.0)).collect();
+        let book = book.as_ref().map(AddressBook::to_string).unwrap_or_default();
+        format!("{TITLE}cluster: {cluster:032x}\n{name}founders: {founders}\n{internal}{book}\n{shapes}")
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (fields, shapes) = str::from_utf8(bytes).ok()?.strip_prefix(TITLE)?.split_once("\n\n")?;
+        let (fields, shapes) =
+            str::from_utf8(bytes.strip_prefix(TITLE.as_bytes())?).ok()?.split_once("\n\n")?;
         Some(NodeIntroduction {
             cluster: ClusterId(u128::from_str_radix(field(fields, "cluster")?, 16).ok()?),
             name: field(fields, "name").map(str::to_owned),
-            members: field(fields, "members")?.parse().ok()?,
+            founders: field(fields, "founders")?.parse().ok()?,
+            internal: fields
+                .lines()
+                .filter_map(|line| parse_node(line.strip_prefix("internal: ")?))
+                .collect(),
+            book: AddressBook::parse(fields),
             shapes: shapes.parse().ok()?,
         })
+    }
+}
+
+/// Names the cluster in errors.
+impl fmt::Display for NodeIntroduction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = self.name.as_ref().map(|name| format!("`{name}`, ")).unwrap_or_default();
+        write!(f, "another cluster ({name}{})", self.founders)
     }
 }
 

@@ -30,12 +30,16 @@ pub(super) fn run(definition: ProtocolDefinition, options: LocalNodesArgs) -> Re
         |(definition, options), directory| examine(definition, options, directory),
         |(definition, options), cluster, node, data| {
             NodeIdentity::new(definition, Some(LOCAL_NAME), cluster, node, &options.device)
-                .create(definition, data)
+                .create(definition, data, None)
         },
-        |(_, options), member| {
+        |(definition, options), member| {
+            // The list alone would not move a node back to the ports of an earlier run.
+            let address = definition
+                .has_address_book()
+                .then(|| format!("--address={}", members::address_of(member)).into());
             let metrics =
                 metrics_address(options, member.node).map(|address| format!("--metrics={address}").into());
-            options.settings.flags().chain(options.record.flags()).chain(metrics).collect()
+            options.settings.flags().chain(options.record.flags()).chain(metrics).chain(address).collect()
         },
     )
 }
@@ -114,5 +118,5 @@ fn check_existing(
             size::print(identity.size)
         )));
     }
-    identity.check(data, node, cluster)
+    identity.check(definition, data, node, cluster)
 }

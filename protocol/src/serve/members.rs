@@ -1,9 +1,10 @@
 //! The nodes of a cluster, and the cluster on loopback to which all commands default.
 
 use crate::definition::ProtocolDefinition;
-use seedfast_boundary::PeerSet;
-use seedfast_node::__private::cluster::Cluster;
+use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_node::__private::cluster::{self, Cluster, ClusterMember, HostPort};
 use seedfast_node::__private::exit_error::ExitError;
+use std::net::IpAddr;
 
 /// The port at which node 0 of the default cluster listens for peers.
 pub(crate) const DEFAULT_PORT: u16 = 7300;
@@ -39,4 +40,40 @@ pub(super) fn check(definition: &ProtocolDefinition, cluster: &Cluster) -> Resul
         )));
     }
     definition.check_size(count).map_err(ExitError::usage)
+}
+
+/// Returns what follows the id of a node in `--cluster`.
+pub(crate) fn address_of(member: &ClusterMember) -> String {
+    let entry = Cluster { replicas: vec![member.clone()] }.to_string();
+    entry.split_once('=').expect("an entry begins with its id").1.to_owned()
+}
+
+/// Parses such an address.
+pub(crate) fn member_at(node: NodeId, address: &str) -> Option<ClusterMember> {
+    cluster::replica(&format!("{}={address}", node.0)).ok()
+}
+
+/// Parses the value of `--address`, and returns its usual spelling.
+pub(super) fn parse_address(text: &str) -> Result<String, &'static str> {
+    let member = member_at(NodeId(0), text.trim()).filter(|member| member.peers != member.clients);
+    let member = member.ok_or(
+        "write HOST:PORT for peers, as in d:7300, or with another port for clients, as in d:7300/9000",
+    )?;
+    if [&member.peers, &member.clients]
+        .iter()
+        .any(|place| place.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()))
+    {
+        return Err(
+            "other machines cannot connect to this host: write the name or address by which they reach the node",
+        );
+    }
+    Ok(address_of(&member))
+}
+
+/// Parses an address, or an entry of `--cluster`, and returns the address for clients.
+pub(super) fn parse_contact(text: &str) -> Result<HostPort, &'static str> {
+    let member = member_at(NodeId(0), text.trim()).or_else(|| cluster::replica(text).ok());
+    member
+        .map(|member| member.clients)
+        .ok_or("write the address of a running node as in --cluster, such as a:7300")
 }

@@ -1,13 +1,14 @@
 //! The commands for real processes.
 //!
 //! - `options`: their flags; `members`: the nodes of a cluster
-//! - `data`: `format`, and the identity of a data directory
+//! - `data`: `format`, and the identity of a data directory; `join`: that for a running cluster; `addresses`: its address book
 //! - `node`: `serve`, with its `process`, its `incarnation`, its `introduction` to clients and its `monitor`
 //! - `figures`, `health`: what it counts and reports; `status`: the command that asks for that
 //! - `embedding`, `handle`: a node within an application; `panics`: a panic as an error
 //! - `shapes`: the types of its data and of its peers
 //! - `local`, `grow` and `call`: the commands of these names; `notation`: requests as they are typed
 
+mod addresses;
 mod call;
 mod data;
 mod embedding;
@@ -17,6 +18,7 @@ mod handle;
 mod health;
 mod incarnation;
 pub(crate) mod introduction;
+mod join;
 mod local;
 pub(crate) mod members;
 mod monitor;

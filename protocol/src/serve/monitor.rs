@@ -1,6 +1,5 @@
 //! The periodic work of a node: it logs its readiness, its connections to peers and what it has dropped, and expires those of clients.
 
-use super::data::IF_LOST;
 use super::figures::TurnFigures;
 use super::health::ServerHealth;
 use super::shapes::PeerDifferences;
@@ -8,7 +7,7 @@ use crate::types::ADVICE;
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
 use seedfast_node::__private::listeners::LoggedRefusals;
 use seedfast_node::__private::security::SecureRuntime;
-use seedfast_runtime::__private::{MonitoringRoutes, queue_overflows};
+use seedfast_runtime::__private::{MonitoringRoutes, queue_overflows, supersedes};
 use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::runtime::clients::Clients;
 use seedfast_runtime::runtime::drive::Stop;
@@ -70,6 +69,7 @@ pub(super) async fn run(
     differences: PeerDifferences,
     clients: Clients,
     stop: Stop,
+    if_lost: &str,
 ) {
     let ServerHealth { runtime, mesh, hosted, .. } = &*health;
     let mut was_ready = false;
@@ -84,7 +84,7 @@ pub(super) async fn run(
                 Refused::Incompatible(peer) => {
                     format!("node {} has other types ({}): {ADVICE}", peer.0, differences.borrow()[&peer])
                 }
-                why => explain(why),
+                why => explain(why, if_lost),
             };
             warn!(times = counts.refused, "a connection of a peer was refused: {why}");
         }
@@ -109,13 +109,19 @@ pub(super) async fn run(
 }
 
 /// Returns the cause of a refusal and the next step.
-pub(super) fn explain(why: Refused) -> String {
+pub(super) fn explain(why: Refused, if_lost: &str) -> String {
     match why {
         Refused::Cluster(_) => {
             "it runs another protocol or belongs to another cluster: check its address, and compare \
                                 the files `identity` of both"
                 .into()
         }
+        Refused::PeerReformatted { node: NodeId(peer), recorded, found } if supersedes(recorded, found) => {
+            format!("node {peer} runs on a directory that has been replaced: stop it")
+        }
+        Refused::SelfReformatted { by: NodeId(peer), recorded, own } if supersedes(recorded, own) => format!(
+            "node {peer} reports that this directory has been replaced: serve the newer one; if that is lost, {if_lost}"
+        ),
         Refused::PeerReformatted { node: NodeId(peer), .. } => {
             format!(
                 "node {peer} was formatted again and has lost its data: put its original directory back, or stop it"
@@ -123,7 +129,7 @@ pub(super) fn explain(why: Refused) -> String {
         }
         Refused::SelfReformatted { by: NodeId(peer), .. } => format!(
             "this node was formatted again, and node {peer} has run with its former data: put the original directory \
-             back; if it is lost, {IF_LOST}"
+             back; if it is lost, {if_lost}"
         ),
         why => why.to_string(),
     }

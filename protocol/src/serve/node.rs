@@ -1,27 +1,25 @@
 //! Runs one node with its data directory, its peers and its clients, all on one thread: for `serve`, and for applications.
 
-use super::data::{NodeIdentity, default_directory};
+use super::addresses::KnownAddresses;
+use super::data::{NodeIdentity, default_directory, if_lost};
 use super::handle::{NodeAddresses, NodeError};
 use super::health::ServerHealth;
-use super::introduction::NodeIntroduction;
 use super::options::ServeNodeArgs;
 use super::process::{HostedProcess, SharedProcess};
-use super::{incarnation, members, monitor, panics, shapes};
-use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
+use super::{incarnation, monitor, panics, shapes};
+use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::recording::RecordingTap;
 use crate::stack::{self, ClientFrontEnd, greeting};
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{ObservationKind, Start};
 use seedfast_node::__private::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
 use seedfast_node::__private::backend::log_backend;
-use seedfast_node::__private::cluster::Cluster;
 use seedfast_node::__private::exit_error::ExitError;
-use seedfast_node::__private::security::{ObservationSink, SecureListener};
+use seedfast_node::__private::security::{ClientRights, ObservationSink, SecureListener};
 use seedfast_node::__private::{directory, listeners, record};
-use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, drive, start};
 use seedfast_runtime::runtime::{Listener, Runtime, Stream};
-use seedfast_runtime::transport::JournalId;
+
 use std::path::PathBuf;
 use std::rc::Rc;
 use tracing::{Level, debug, error_span, info};
@@ -36,7 +34,7 @@ struct ServedNode {
     options: ServeNodeArgs,
     data: PathBuf,
     identity: NodeIdentity,
-    cluster: Cluster,
+    known: KnownAddresses,
 }
 
 /// Runs `serve`, which has the whole process for its node.
@@ -67,24 +65,22 @@ pub(super) fn run(
 }
 
 impl ServedNode {
-    fn check(definition: ProtocolDefinition, options: ServeNodeArgs) -> Result<Self, ExitError> {
+    fn check(definition: ProtocolDefinition, mut options: ServeNodeArgs) -> Result<Self, ExitError> {
         let settings = options.settings.values(&definition)?;
         let data = options.data.clone().or_else(|| Some(default_directory(&definition, options.id?)));
         let data = data.ok_or_else(|| ExitError::usage("no node is named: add --id or --data"))?;
         let identity = NodeIdentity::read(&definition, &data)?;
-        let node = options.id.unwrap_or(identity.node);
-        let cluster = options.cluster.clone().unwrap_or_else(|| identity.members.clone());
-        members::check(&definition, &cluster)?;
-        identity.check(&data, node, &cluster)?;
+        let known = KnownAddresses::resolve(&definition, &identity, &data, &options)?;
+        options.server.security.admin_password_file = options.admin_password_file.take();
         directory::sync(&data)?;
-        let (origin, nodes) = (NodeOrigin::Founder, cluster.voters());
+        let (origin, node, nodes) = (identity.origin(), identity.node, identity.members.voters());
         let config = NodeConfig { origin, node, nodes, settings, has_transport: true };
-        Ok(ServedNode { definition, config, options, data, identity, cluster })
+        Ok(ServedNode { definition, config, options, data, identity, known })
     }
 
     async fn serve(self, mut server: ServerAssembly, on_start: OnStart) -> Result<(), ExitError> {
-        let ServedNode { definition, config, options, data, identity, cluster } = &self;
-        let (node, flags) = (config.node, &options.server);
+        let ServedNode { definition, config, options, data, identity, known } = &self;
+        let (node, flags, cluster) = (config.node, &options.server, known.nodes());
         server.secure.observations = tracing::enabled!(Level::DEBUG).then(log_sink);
         let (secure, runtime, stop) =
             (server.secure.clone(), server.secure.real.clone(), server.stop.clone());
@@ -96,16 +92,19 @@ impl ServedNode {
             true => Some(server.listen("clients", flags.listen.as_ref().unwrap_or(&me.clients)).await?),
             false => None,
         };
-        let journal = JournalId { serial: identity.serial, origin: DeviceOrigin::Founding };
-        let identification = directory::identification(data, journal)?;
+        let identification = directory::identification(data, identity.journal())?;
         let mut endpoint = server.open_ports(identity.cluster, me, &cluster.replicas, identification).await?;
         let differences = shapes::check_peers(&mut endpoint, (definition.peer_shapes)());
-        let mesh = endpoint.watch();
+        let front_end = ClientFrontEnd::new(options.client_timeout.into());
+        let roster = known.attach(&secure, &endpoint, &front_end);
+        let (mesh, if_lost) = (endpoint.watch(), if_lost(definition));
         let check_accepted = || match mesh.reformatted() {
-            Some(why) => Err(ExitError::usage(format!("{}: {}", data.display(), monitor::explain(why)))),
+            Some(why) => {
+                Err(ExitError::usage(format!("{}: {}", data.display(), monitor::explain(why, if_lost))))
+            }
             None => Ok(()),
         };
-        stack::join(&secure, &endpoint, config.nodes.without(node)).await;
+        stack::join(&secure, &endpoint, roster.members().without(node)).await;
         check_accepted()?;
 
         // This task does not wait again before the first turn, so no other one sees a process that has not started.
@@ -113,9 +112,9 @@ impl ServedNode {
         let incarnation = incarnation::next(data).map_err(|why| {
             ExitError::usage(format!("{}: this start cannot be counted: {why}", data.display()))
         })?;
-        let hosted = HostedProcess::new(definition.process(config), config.nodes, data.clone(), stop.clone());
+        let hosted =
+            HostedProcess::new(definition.process(config), config.nodes, roster, data.clone(), stop.clone());
         let mut process = SharedProcess { hosted: Rc::new(hosted.into()), clock: runtime.clone() };
-        let front_end = ClientFrontEnd::new(options.client_timeout.into(), &self.introduction());
         let clients = front_end.clients.clone();
         let health = ServerHealth::new(node, &process, endpoint.watch(), &front_end.connections, &tap);
         let addresses = NodeAddresses {
@@ -129,7 +128,7 @@ impl ServedNode {
         let (needs_renewal, watched) = (tap.needs_renewal(), health.clone());
         let may_restart = move || needs_renewal() && watched.disconnected_members().is_empty();
         server.supervise(health.clone(), flags.record.clone().renewal(node, runtime.clone(), may_restart));
-        runtime.spawn(monitor::run(health.clone(), differences, clients.clone(), stop.clone()));
+        runtime.spawn(monitor::run(health.clone(), differences, clients.clone(), stop.clone(), if_lost));
         info!(
             protocol = definition.name,
             peers = addresses.peers,
@@ -157,13 +156,6 @@ impl ServedNode {
         }
     }
 
-    fn introduction(&self) -> String {
-        let shapes = (self.definition.client_shapes)();
-        shapes::warn_if_untraceable(&shapes);
-        let NodeIdentity { cluster, ref name, .. } = self.identity;
-        NodeIntroduction { cluster, name: name.clone(), members: self.cluster.clone(), shapes }.encode()
-    }
-
     fn accept_clients(
         &self,
         server: &mut ServerAssembly,
@@ -174,14 +166,19 @@ impl ServedNode {
         let greeting =
             greeting::encode(self.definition.name, self.config.node, listener.credentials.has_password());
         front_end.status = Rc::new(move || health.status().encode());
+        let is_administrative = self.definition.is_administrative;
         let shared = (server.secure.clone(), front_end);
         server.accept("a client", listener, move |mut stream| {
             let (secure, front_end) = shared.clone();
             stream.write(&mut greeting.clone());
             async move {
-                if listeners::admit(&secure.real, &secure.credentials, &mut stream).await {
-                    front_end.serve(secure.real, stream).await;
-                }
+                let is_forbidden =
+                    match listeners::authenticate(&secure.real, &secure.credentials, &mut stream).await {
+                        Some(ClientRights::Ordinary) => is_administrative,
+                        Some(ClientRights::All) => |_: &[u8]| false,
+                        None => return,
+                    };
+                front_end.serve(secure.real, stream, is_forbidden).await;
             }
         });
     }

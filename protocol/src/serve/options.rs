@@ -1,7 +1,8 @@
 //! The flags of the commands for real processes.
 
 use super::grow::GrowDeviceArgs;
-use super::members::DEFAULT_PORT;
+use super::join::JoinArgs;
+use super::members::{self, DEFAULT_PORT};
 use crate::definition::ProtocolDefinition;
 use clap::{Args, Subcommand};
 use seedfast_boundary::NodeId;
@@ -30,7 +31,8 @@ const CALL_EXIT_CODES: &str = "Exit codes:
   0 the response was printed
   1 the request was not executed, and never will be
   2 wrong usage; nothing was sent
-  4 the request is in doubt: it may have been executed, or may be executed later";
+  4 the request is in doubt: it may have been executed, or may be executed later
+  5 the request needs an administrator's password, and was not executed";
 
 const STATUS_EXIT_CODES: &str = "Exit codes:
   0 all members are ready, or the node of --id is
@@ -43,7 +45,7 @@ pub(super) enum NodeCommand {
     /// Run all nodes as real processes on this machine
     #[command(after_help = "A node restarts after `kill -9`, and stays down after `kill`.")]
     Local(LocalNodesArgs),
-    /// Create the data directory of a node of a new cluster
+    /// Create the data directory of a node, for a new cluster or a running one
     Format(FormatNodeArgs),
     /// Run a node on its data directory
     #[command(after_help = SERVE_EXIT_CODES)]
@@ -105,6 +107,8 @@ pub(super) struct FormatNodeArgs {
     pub(super) name: Option<String>,
     #[command(flatten)]
     pub(super) device: DeviceArgs,
+    #[command(flatten)]
+    pub(super) running: JoinArgs,
 }
 
 #[derive(Args)]
@@ -139,6 +143,9 @@ pub(super) struct ServeNodeArgs {
     /// The data directory [default: PROTOCOL-data/node-N]
     #[arg(long, value_name = "DIR")]
     pub(super) data: Option<PathBuf>,
+    /// Move this node to another address, written as in --cluster; its peers and clients follow
+    #[arg(long, value_name = "HOST:PORT", value_parser = members::parse_address)]
+    pub(super) address: Option<String>,
     /// Disconnect a client whose request stays incomplete, or whose full pipeline gets no response, for this long
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = timeout)]
     pub(super) client_timeout: Duration,
@@ -146,6 +153,9 @@ pub(super) struct ServeNodeArgs {
     pub(super) settings: SettingArgs,
     #[command(flatten)]
     pub(super) server: ServerFlags,
+    /// Administrative requests, such as changes of members, need one of the passwords in this file
+    #[arg(long, value_name = "FILE", requires = "password_file")]
+    pub(super) admin_password_file: Option<PathBuf>,
 }
 
 #[derive(Args, Clone)]
@@ -260,7 +270,7 @@ fn setting(text: &str) -> Result<(String, u64), &'static str> {
     parsed.ok_or("write a name and a whole number, as in batch=64")
 }
 
-fn timeout(text: &str) -> Result<Duration, &'static str> {
+pub(super) fn timeout(text: &str) -> Result<Duration, &'static str> {
     let allowed = Duration::from_millis(1)..=Duration::from_hours(24);
     let parsed = humantime::parse_duration(text).ok().filter(|duration| allowed.contains(duration));
     parsed.ok_or("write a duration from 1ms to 24h, as in 500ms or 10s")

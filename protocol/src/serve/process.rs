@@ -3,9 +3,11 @@
 use super::figures::{CheckpointSize, TurnFigures};
 use super::shapes;
 use crate::definition::InspectableProcess;
+use crate::stack::NodeRoster;
 use crate::types::log_shapes;
 use seedfast_boundary::__private::{HostNote, with_notes};
 use seedfast_boundary::{Input, Now, Outbox, PeerSet, Process};
+use seedfast_node::__private::security::SecureRuntime;
 use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::runtime::drive::Stop;
 use seedfast_runtime_real::RealRuntime;
@@ -27,6 +29,7 @@ pub(super) struct HostedProcess {
     stop: Stop,
     /// The newest members that the protocol has reported, and their version.
     pub(super) members: (PeerSet, u64),
+    pub(super) roster: NodeRoster<SecureRuntime>,
     has_recovered: bool,
     /// The shapes of the log, from when it is opened. A node has one device, so further logs are not checked.
     opened: Option<TypeShapes>,
@@ -40,6 +43,7 @@ impl HostedProcess {
     pub(super) fn new(
         process: Box<dyn InspectableProcess>,
         founders: PeerSet,
+        roster: NodeRoster<SecureRuntime>,
         data: PathBuf,
         stop: Stop,
     ) -> Self {
@@ -48,6 +52,7 @@ impl HostedProcess {
             data,
             stop,
             members: (founders, 0),
+            roster,
             has_recovered: false,
             opened: None,
             stored: None,
@@ -117,7 +122,8 @@ impl HostedProcess {
             }
             HostNote::Checkpoint { bytes, limit } => self.note_checkpoint(CheckpointSize { bytes, limit }),
             HostNote::Members { version, members } if version > self.members.1 => {
-                self.members = (members, version)
+                self.members = (members, version);
+                self.roster.set_members(version, members);
             }
             HostNote::Members { .. } | HostNote::LogOpened(_) | HostNote::Record { .. } => {}
         }

@@ -12,11 +12,9 @@ use seedfast_runtime::transport::Mesh;
 use seedfast_typed::__private::TypeShapes;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::rc::Rc;
+use std::{fs, io};
 use tracing::{info, warn};
 
 pub(super) const FILE: &str = "types";
@@ -74,12 +72,7 @@ pub(super) fn check_stored(data: &Path, current: &TypeShapes) -> Result<Option<T
 
 /// Replaces the file durably and atomically.
 pub(super) fn store(data: &Path, shapes: &TypeShapes) -> io::Result<()> {
-    let draft = data.join(FILE).with_extension("new");
-    let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
-    file.write_all(encode(shapes).as_bytes())?;
-    file.sync_all()?;
-    fs::rename(draft, data.join(FILE))?;
-    File::open(data)?.sync_all()
+    super::data::replace_file(data, FILE, &encode(shapes))
 }
 
 fn encode(shapes: &TypeShapes) -> String {

@@ -5,7 +5,7 @@ use super::health::NodeStatus;
 use super::introduction::NodeIntroduction;
 use super::members;
 use super::options::StatusArgs;
-use crate::client::{ask_for_status, listed_cluster};
+use crate::client::{SurveyReply, ask_for_status, listed_cluster};
 use crate::definition::ProtocolDefinition;
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{ClusterId, NodeId, PeerSet};
@@ -69,8 +69,11 @@ pub(super) fn run(definition: &ProtocolDefinition, options: &StatusArgs) -> Resu
     survey.ask(list.replicas.clone());
     let cluster = survey.choose_cluster();
     survey.keep_to(cluster);
-    while let Some((introduction, _)) = survey.newest()
-        && survey.ask(introduction.members.replicas.clone())
+    while let Some((introduction, report)) = survey.newest()
+        && survey.ask(
+            introduction
+                .addresses(report.members.or(report.connected).with(options.id.unwrap_or(report.node))),
+        )
     {
         survey.keep_to(cluster);
     }
@@ -97,13 +100,25 @@ impl StatusSurvey<'_> {
         });
         let (access, protocol, deadline) =
             (&self.access, self.definition.name, Instant::now() + self.options.timeout);
+        let mut successors = Vec::new();
         thread::scope(|scope| {
             let ask = |member| scope.spawn(move || ask_for_status(access, member, protocol, deadline));
             let threads: Vec<_> = nodes.iter().map(ask).collect();
             for (member, thread) in nodes.iter().zip(threads) {
-                self.replies.insert(member.node, (member.clone(), thread.join().expect("it does not panic")));
+                let mut reply = thread.join().expect("it does not panic");
+                // A node that has taken over the address still leads to the members.
+                if let Ok((_, NodeStatus { node, .. })) = reply
+                    && node != member.node
+                {
+                    let why = format!("node {} has this address", node.0);
+                    successors.push((node, (member.clone(), std::mem::replace(&mut reply, Err(why)))));
+                }
+                self.replies.insert(member.node, (member.clone(), reply));
             }
         });
+        for (node, reply) in successors {
+            self.replies.entry(node).or_insert(reply);
+        }
         self.asked.extend_from_slice(&nodes);
         !nodes.is_empty()
     }
@@ -118,12 +133,14 @@ impl StatusSurvey<'_> {
 
     /// Returns the cluster that `call` would use with these flags.
     fn choose_cluster(&self) -> Option<ClusterId> {
-        let mut found = self.reports().map(|(introduction, report)| (report.node, introduction));
+        let mut found = self.replies.iter().filter_map(|(node, (asked, reply))| {
+            Some(SurveyReply { expected: asked.node, node: *node, found: reply.as_ref().ok()?.0.clone() })
+        });
         match (&self.options.name, &self.options.cluster) {
             (None, Some(list)) => listed_cluster(list, found),
-            (name, _) => {
-                found.find(|(_, node)| name.is_none() || node.name == *name).map(|(_, node)| node.cluster)
-            }
+            (name, _) => found
+                .find(|reply| name.is_none() || reply.found.name == *name)
+                .map(|reply| reply.found.cluster),
         }
     }
 
@@ -132,10 +149,7 @@ impl StatusSurvey<'_> {
             if let Ok((found, _)) = reply
                 && Some(found.cluster) != cluster
             {
-                *reply = Err(format!(
-                    "it belongs to another cluster ({}): check --cluster and --name",
-                    found.members
-                ));
+                *reply = Err(format!("it belongs to {found}: check --cluster and --name"));
             }
         }
     }

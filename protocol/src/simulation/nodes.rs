@@ -7,6 +7,7 @@ use super::members::DecidedMembers;
 use super::sizes::SizeMeter;
 use crate::definition::InspectableProcess;
 use crate::log::DamageFilter;
+use crate::stack::book::AddressBook;
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, ObservationKind, Output, PeerSet};
 use seedfast_sim::__private::FailureRecord;
@@ -66,6 +67,8 @@ pub(super) struct NodeRecord {
     /// Its latest incarnation, and the last one on a disk that it has lost, as the world counts them.
     pub(super) incarnation: u32,
     pub(super) lost_incarnations: u32,
+    /// What its host has stored in the full stack.
+    pub(super) book: Option<AddressBook>,
 }
 
 /// Where a node is in its incarnation.
@@ -117,6 +120,7 @@ impl RunningNodes {
                 halts: Vec::new(),
                 incarnation: 0,
                 lost_incarnations: 0,
+                book: None,
             };
             NodeSlot { phase: NodePhase::Down.into(), process: None.into(), record: record.into() }
         };

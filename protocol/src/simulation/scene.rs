@@ -146,7 +146,7 @@ impl Scene for ProtocolScene {
             self.operated.as_ref().map_or(NodeOrigin::Founder, |cluster| cluster.origin(node));
         let process = WatchedProcess::new(self.running.clone(), node, self.definition.process(&self.config));
         match self.is_full_stack() {
-            true => Box::new(StackNode::new(process, self.definition.name, self.all_nodes())),
+            true => Box::new(StackNode::new(process, &self.definition, self.config.clone())),
             false => Box::new(process),
         }
     }

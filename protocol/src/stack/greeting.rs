@@ -18,8 +18,8 @@ pub(crate) fn encode(protocol: &str, node: NodeId, needs_password: bool) -> Vec<
     [&MAGIC[..], &[VERSION], &hash(protocol), &[node.0, needs_password.into()]].concat()
 }
 
-/// Checks that a greeting comes from this node of this protocol, and returns whether it needs a password.
-pub(crate) fn check(bytes: &[u8; LENGTH], protocol: &str, node: NodeId) -> Result<bool, String> {
+/// Checks that a greeting comes from this protocol. Returns its node, and whether that needs a password.
+pub(crate) fn check(bytes: &[u8; LENGTH], protocol: &str) -> Result<(NodeId, bool), String> {
     let Some([version, name @ .., id, needs_password]) = bytes.strip_prefix(MAGIC) else {
         return Err("this is not a node's port for clients: check the address".into());
     };
@@ -29,10 +29,7 @@ pub(crate) fn check(bytes: &[u8; LENGTH], protocol: &str, node: NodeId) -> Resul
     if name != hash(protocol) {
         return Err(format!("it runs another protocol than `{protocol}`: check the address"));
     }
-    if *id != node.0 {
-        return Err(format!("it is node {id}: check the ids of the cluster"));
-    }
-    Ok(*needs_password != 0)
+    Ok((NodeId(*id), *needs_password != 0))
 }
 
 fn hash(protocol: &str) -> [u8; 8] {

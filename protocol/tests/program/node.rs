@@ -3,6 +3,7 @@
 
 mod application;
 mod beacon;
+mod club;
 mod ledger;
 mod surveyor;
 mod tally;
@@ -21,6 +22,8 @@ fn main() -> ExitCode {
             beacon::beacon().main()
         }
         "first" => ledger::<First>().main(),
+        "club" => club::club().main(),
+        "recovering" => club::club().recovers_lost_data().main(),
         "swapped" => ledger::<Swapped>().main(),
         "extended" => ledger::<Extended>().main(),
         "surveyor" => Protocol::new(name, 3, |_| surveyor::Surveyor::default()).main(),

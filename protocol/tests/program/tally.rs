@@ -31,6 +31,8 @@ pub(crate) enum Request {
     Read(usize),
     /// The same at the end of the burst.
     ReadLater(usize),
+    /// Returns the number of `Hold`s so far.
+    Holds,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -118,6 +120,7 @@ impl TypedService for Tally {
                     cx.respond(held, &Response::Done);
                 }
             }
+            Request::Holds => cx.respond(reply, &Response::Number(self.holds)),
             Request::Halt => cx.out.halt("as requested"),
             Request::Panic => panic!("as requested"),
             Request::Spin => sleep(u64::MAX),

@@ -12,12 +12,18 @@ mod connections;
 #[cfg(feature = "serve")]
 mod embedding;
 #[cfg(feature = "serve")]
+mod members;
+#[cfg(feature = "serve")]
 mod monitoring;
 #[cfg(feature = "serve")]
 mod processes;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod recording;
+#[cfg(feature = "tokio")]
+mod tokio_client;
 #[cfg(feature = "serve")]
 mod types;
+#[cfg(feature = "serve")]
+mod wire;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod worlds;

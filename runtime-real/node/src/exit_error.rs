@@ -34,6 +34,11 @@ impl ExitError {
         ExitError { code: 4, sentence: sentence.into() }
     }
 
+    /// Creates an error with code 5: a request needs an administrator's password, and was not executed.
+    pub fn forbidden(sentence: impl Into<String>) -> Self {
+        ExitError { code: 5, sentence: sentence.into() }
+    }
+
     /// Whether a running node could not continue.
     pub fn is_halt(&self) -> bool {
         self.code == 3

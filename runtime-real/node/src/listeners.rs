@@ -2,7 +2,7 @@
 
 use crate::cluster::HostPort;
 use crate::exit_error::ExitError;
-use crate::security::{Audience, Credentials, SecureListener, SecureRuntime, SecureStream};
+use crate::security::{Audience, ClientRights, Credentials, SecureListener, SecureRuntime, SecureStream};
 use seedfast_boundary::{Duration, Instant};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept};
@@ -65,8 +65,20 @@ pub async fn open_mesh(
 
 /// Returns whether a native client needs no password, or sends a right one in time.
 pub async fn admit(runtime: &RealRuntime, credentials: &Credentials, stream: &mut SecureStream) -> bool {
+    authenticate(runtime, credentials, stream).await.is_some()
+}
+
+/// Returns the rights of a native client, if it is [admitted](admit).
+pub async fn authenticate(
+    runtime: &RealRuntime,
+    credentials: &Credentials,
+    stream: &mut SecureStream,
+) -> Option<ClientRights> {
     let late = runtime.sleep(runtime.now().monotonic + PASSWORD);
-    matches!(race(runtime, credentials.admit_native(stream), late).await, Either::First(true))
+    match race(runtime, credentials.authenticate(stream), late).await {
+        Either::First(rights) => rights,
+        Either::Second(()) => None,
+    }
 }
 
 /// Retries `attempt` while its resource is in use. A killed process holds its addresses and files until the kernel has

@@ -38,6 +38,12 @@ impl Connections {
     /// [`connected`](Self::connected) returns 0 once all are closed.
     pub fn stop(&self) {
         self.0.stopping.set(true);
+        self.wake_all();
+    }
+
+    /// Wakes the task of every stream.
+    #[doc(hidden)]
+    pub fn wake_all(&self) {
         for task in self.0.tasks.borrow().values() {
             if let Some(task) = task.take() {
                 task.wake();

@@ -1,7 +1,7 @@
 //! A node's side of one native client's stream.
 
 use super::connections::Connections;
-use super::frame::{LENGTH, find_request, put_answer};
+use super::frame::{FramedRequest, LENGTH, find_request, put_answer};
 use crate::buffer::Buffer;
 use crate::id::GroupId;
 use crate::runtime::clients::{BufferedBytes, Connection, Evicted};
@@ -20,8 +20,6 @@ const MAX_COPIED: usize = 1 << 20;
 /// From this length on, the buffer of a request grows by a quarter instead of doubling.
 const LONG_BUFFER: usize = 64 << 10;
 
-type HostResponder<'a> = &'a dyn Fn(&[u8]) -> Option<Vec<u8>>;
-
 /// Where the requests of a stream go.
 pub struct RequestRoute<'a> {
     /// The group that receives them.
@@ -30,8 +28,20 @@ pub struct RequestRoute<'a> {
     pub accepts: &'a dyn Fn(&[u8]) -> bool,
     /// Whether the process is known to respond to every request.
     pub always_responds: bool,
-    /// Returns the response to a request that the host serves without the process.
-    pub introduction: Option<HostResponder<'a>>,
+    /// It gets each request before the process does.
+    pub host: Option<&'a dyn HostResponder>,
+}
+
+/// What the host of a process sends on one stream by itself.
+pub trait HostResponder {
+    /// Returns the response to a request that is not to reach the process.
+    fn respond(&self, request: &FramedRequest) -> Option<Vec<u8>>;
+
+    /// Whether there is a frame to send without a request. [`Connections::wake_all`] makes all streams check that.
+    fn has_notice(&self) -> bool;
+
+    /// Returns that frame.
+    fn take_notice(&self) -> Vec<u8>;
 }
 
 /// Forwards the requests of one stream along `route` and returns the responses, until either end closes the stream. When
@@ -57,8 +67,7 @@ pub async fn serve_client<R: Runtime>(
         while !stopping && connection.has_room() && stream.backlog() < most {
             match find_request(&came[taken..], &mut connections.pool()) {
                 Ok(Some((request, length)))
-                    if let Some(response) =
-                        route.introduction.and_then(|respond| respond(&request.bytes)) =>
+                    if let Some(response) = route.host.and_then(|host| host.respond(&request)) =>
                 {
                     (taken, number) = (taken + length, number + 1);
                     put_answer(&mut out, &response);
@@ -114,7 +123,8 @@ pub async fn serve_client<R: Runtime>(
         });
         let moved = poll_fn(|cx| {
             entry.remember(cx);
-            if connections.is_stopping() != stopping || is_stalled && connection.has_room() {
+            let has_notice = route.host.is_some_and(HostResponder::has_notice);
+            if has_notice || connections.is_stopping() != stopping || is_stalled && connection.has_room() {
                 return Poll::Ready(Ok(false));
             }
             // The wait ends once the bytes that were unsent at its start are sent: further responses have room then.
@@ -137,6 +147,11 @@ pub async fn serve_client<R: Runtime>(
             Either::First(()) => {}
             Either::Second(Ok(end)) => ended |= end,
             Either::Second(Err(_)) => return,
+        }
+        // A notice comes first, because a response may refer to it.
+        if let Some(host) = route.host.filter(|host| host.has_notice()) {
+            put_answer(&mut out, &host.take_notice());
+            stream.write(&mut out);
         }
         if !answers.is_empty() {
             let recycle = |answer| connections.recycle(answer, owed > 1);

@@ -1,7 +1,7 @@
 //! The header of the recording of a user's protocol (`docs/protocols/recording.md`).
 
 use crate::codec::{Malformed, Reader, Write};
-use crate::id::{ClusterId, NodeId, PeerSet};
+use crate::id::{ClusterId, MAX_NODES, NodeId, PeerSet};
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
@@ -9,7 +9,8 @@ use alloc::vec::Vec;
 
 /// The first bytes of the header. A replica's header begins with the length of a string, which cannot be this.
 const MARK: [u8; 4] = [0xff; 4];
-const VERSION: u8 = 1;
+/// Version 2 adds the origin after the nodes. Founders still write version 1.
+const VERSION: u8 = 2;
 
 /// The parameters from which the node of a protocol was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +25,10 @@ pub struct ProtocolHeader {
     pub node: NodeId,
     /// Counts the recorded runs of the node, from 1.
     pub incarnation: u32,
-    /// All nodes.
+    /// The founders.
     pub nodes: PeerSet,
+    /// Whether the node's device replaces a lost one. Otherwise a node that is no founder is a spare.
+    pub has_lost_data: bool,
     /// The values of the protocol's settings.
     pub settings: BTreeMap<String, u64>,
 }
@@ -34,13 +37,17 @@ impl ProtocolHeader {
     /// Returns the content of the first block.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = MARK.to_vec();
-        bytes.u8(VERSION);
+        let is_founder = self.nodes.contains(self.node) && !self.has_lost_data;
+        bytes.u8(if is_founder { 1 } else { VERSION });
         bytes.block(self.protocol.as_bytes());
         bytes.block(self.release.as_bytes());
         bytes.u128(self.cluster.0);
         bytes.u8(self.node.0);
         bytes.u32(self.incarnation);
         bytes.u64(self.nodes.0);
+        if !is_founder {
+            bytes.u8(self.has_lost_data.into());
+        }
         for (name, value) in &self.settings {
             bytes.block(name.as_bytes());
             bytes.u64(*value);
@@ -54,9 +61,9 @@ impl ProtocolHeader {
     /// This build does not know its format.
     pub fn decode(content: &[u8]) -> Result<Option<Self>, String> {
         let Some([version, fields @ ..]) = content.strip_prefix(&MARK) else { return Ok(None) };
-        let problem = match Self::decode_fields(&mut Reader::new(fields)) {
-            _ if *version != VERSION => {
-                format!("has version {version}, and this build reads version {VERSION}")
+        let problem = match Self::decode_fields(&mut Reader::new(fields), *version) {
+            _ if !(1..=VERSION).contains(version) => {
+                format!("has version {version}, and this build reads up to version {VERSION}")
             }
             Ok(header) => return Ok(Some(header)),
             Err(Malformed) => "has a format that this build does not know".into(),
@@ -64,7 +71,7 @@ impl ProtocolHeader {
         Err(format!("its header {problem}: replay it with the build that recorded it"))
     }
 
-    fn decode_fields(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    fn decode_fields(reader: &mut Reader<'_>, version: u8) -> Result<Self, Malformed> {
         let mut header = ProtocolHeader {
             protocol: text(reader)?,
             release: text(reader)?,
@@ -72,12 +79,14 @@ impl ProtocolHeader {
             node: NodeId(reader.u8()?),
             incarnation: reader.u32()?,
             nodes: PeerSet(reader.u64()?),
+            has_lost_data: version > 1 && reader.u8()? != 0,
             settings: BTreeMap::new(),
         };
         while reader.remaining() > 0 {
             header.settings.insert(text(reader)?, reader.u64()?);
         }
-        if header.nodes.iter().any(|node| node == header.node) { Ok(header) } else { Err(Malformed) }
+        let possible = if version == 1 { header.nodes } else { PeerSet::first(MAX_NODES) };
+        if possible.contains(header.node) { Ok(header) } else { Err(Malformed) }
     }
 }
 

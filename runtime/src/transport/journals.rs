@@ -51,6 +51,13 @@ impl JournalId {
     }
 }
 
+/// Whether `journal` takes the place of `former` permanently, in a protocol that recovers lost data. There a replacement
+/// may vote, so no earlier journal must return. Each replacement has a higher serial than the one before it.
+pub fn supersedes(journal: JournalId, former: JournalId) -> bool {
+    journal.origin == DeviceOrigin::Replacement
+        && (former.origin == DeviceOrigin::Founding || journal.serial > former.serial)
+}
+
 impl fmt::Display for JournalId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let origin = match self.origin {

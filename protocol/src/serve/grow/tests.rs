@@ -62,7 +62,7 @@ impl GrowingNode {
 
     fn identity(&self) -> NodeIdentity {
         let identity = NodeIdentity::read(&self.definition, self.data()).unwrap();
-        identity.check(self.data(), NodeId(0), &identity.members).unwrap();
+        identity.check(&self.definition, self.data(), NodeId(0), &identity.members).unwrap();
         identity
     }
 

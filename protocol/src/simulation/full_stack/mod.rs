@@ -2,12 +2,13 @@
 //! `seedfast-runtime-sim`. Whatever that code does to a protocol, such a seed does.
 //!
 //! - `node` is the process that the world runs, and `links` are the connections of a client
-//! - `turns` bounds what happens within the loops
+//! - `turns` bounds what happens within the loops, and `addresses` has the books with which they start
 //! - `chunks` finds the protocol's values in the bytes of streams, for reports
 //!
 //! Left out are TLS, passwords and the files beside the device. So is the exchange of shapes, because all nodes have one
 //! build, and a trace must not depend on names.
 
+mod addresses;
 mod chunks;
 mod links;
 mod node;

@@ -1,15 +1,16 @@
 //! A node with its loop, its transport and its front end, as one process of the world.
 
-use super::{CLIENT_PORT, PEER_PORT, chunks};
+use super::{CLIENT_PORT, addresses, chunks};
+use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::simulation::watched::WatchedProcess;
-use crate::stack::{self, ClientFrontEnd, greeting};
+use crate::stack::{self, ClientFrontEnd, NodeRoster, greeting};
 use seedfast_boundary::__private::{QueueRelease, described_writes, is_describing};
 use seedfast_boundary::random::Random;
-use seedfast_boundary::{Input, Instant, Kind, Now, Outbox, Output, PeerSet, Process, Start};
-use seedfast_runtime::__private::queue_overflows;
+use seedfast_boundary::{Input, Instant, Kind, Now, Outbox, Output, Process, Start};
+use seedfast_runtime::__private::{open_without_registry, queue_overflows};
 use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, drive};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept, clients};
-use seedfast_runtime::transport::{Limits, Mesh, MeshView};
+use seedfast_runtime::transport::{Limits, MeshView};
 use seedfast_runtime_sim::__private::keep_chunks_whole;
 use seedfast_runtime_sim::{AsyncNode, SimListener, SimRuntime};
 use std::cell::RefCell;
@@ -35,14 +36,20 @@ struct JudgedProcess {
     protocol: WatchedProcess,
     descriptions: PendingDescriptions,
     mesh: MeshView<SimRuntime>,
+    roster: NodeRoster<SimRuntime>,
 }
 
 impl StackNode {
-    pub(in crate::simulation) fn new(protocol: WatchedProcess, name: &'static str, nodes: PeerSet) -> Self {
+    pub(in crate::simulation) fn new(
+        protocol: WatchedProcess,
+        definition: &ProtocolDefinition,
+        config: NodeConfig,
+    ) -> Self {
+        let definition = definition.clone();
         let descriptions = PendingDescriptions::default();
         let (inner, pending) = (protocol.clone(), descriptions.clone());
         let stack = AsyncNode::new(move |runtime, start| async move {
-            match serve(runtime, start, inner, pending, name, nodes).await {
+            match serve(runtime, start, inner, pending, &definition, &config).await {
                 Ok(DriveEnd::Halted(why)) => why,
                 Ok(DriveEnd::Stopped) => unreachable!("the world only crashes a node"),
                 Err(error) => error.to_string(),
@@ -57,25 +64,39 @@ async fn serve(
     given: Start,
     protocol: WatchedProcess,
     descriptions: PendingDescriptions,
-    name: &str,
-    nodes: PeerSet,
+    definition: &ProtocolDefinition,
+    config: &NodeConfig,
 ) -> Result<DriveEnd, Error> {
     let Start { cluster, node, incarnation, .. } = given;
     keep_chunks_whole(&runtime);
     let devices = vec![runtime.device("disk0").await?];
     let listener = runtime.listen(&format!("{node}:{CLIENT_PORT}")).await?;
-    let members = nodes.iter().map(|member| (member, format!("{member}:{PEER_PORT}"))).collect();
+    let (journal, book) = addresses::load(&protocol.nodes, config);
+    let members = book.entries.iter().map(|(node, entry)| (*node, entry.address.clone())).collect();
     let frame = protocol.nodes.message_limit.unwrap_or(Limits::DEFAULT.frame);
     let queue = QueueRelease::FRAMES * frame as usize;
     let limits = Limits { frame, outgoing: queue, incoming: queue, ..Limits::DEFAULT };
-    let endpoint = Mesh::open(&runtime, Membership { cluster, me: node, members }, limits).await?;
-    stack::join(&runtime, &endpoint, nodes.without(node)).await;
+    let endpoint =
+        open_without_registry(&runtime, Membership { cluster, me: node, members }, limits, journal).await?;
+    let nodes = protocol.nodes.clone();
+    let roster = NodeRoster::new(&runtime, &endpoint, node, book, move |book| {
+        nodes.slot(node).record.borrow_mut().book = Some(book.clone());
+    });
+    if definition.has_address_book() {
+        roster.share();
+    }
+    stack::join(&runtime, &endpoint, roster.members().without(node)).await;
 
-    let front_end = ClientFrontEnd::new(clients::Limits::SHIPPED.patience, "");
+    let front_end = ClientFrontEnd::new(clients::Limits::SHIPPED.patience);
     let start = Start { incarnation, ..drive::start(&runtime, cluster, node, &endpoint, &devices) };
-    let mut process = JudgedProcess { protocol, descriptions, mesh: endpoint.watch() };
+    let mut process = JudgedProcess { protocol, descriptions, mesh: endpoint.watch(), roster };
     let mut ports = Ports { endpoint, devices, clients: front_end.clients.clone(), stop: Stop::default() };
-    runtime.spawn(accept_clients(runtime.clone(), listener, greeting::encode(name, node, false), front_end));
+    runtime.spawn(accept_clients(
+        runtime.clone(),
+        listener,
+        greeting::encode(definition.name, node, false),
+        front_end,
+    ));
     Ok(drive(&runtime, &mut process, start, &mut ports, &mut ()).await)
 }
 
@@ -87,7 +108,7 @@ async fn accept_clients(
 ) {
     while let Ok(mut stream) = accept(&mut listener).await {
         stream.write(&mut greeting.clone());
-        runtime.spawn(front_end.clone().serve(runtime.clone(), stream));
+        runtime.spawn(front_end.clone().serve(runtime.clone(), stream, |_| false));
     }
 }
 
@@ -115,6 +136,8 @@ impl Process for JudgedProcess {
                 }
             }
         }
+        let (version, members) = self.protocol.reported.get();
+        self.roster.set_members(version, members);
         nodes.judge_inner_turn(node, &out.outputs()[first..]);
     }
 }

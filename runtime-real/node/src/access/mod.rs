@@ -1,6 +1,7 @@
 //! Connections of clients to a replica, with TLS and a password if it requires them, and the one place that reads
 //! files with passwords, secrets, certificates and keys.
 
+mod cipher;
 mod passwords;
 #[cfg(feature = "tls")]
 mod pem;
@@ -9,6 +10,7 @@ mod text;
 mod tls;
 mod uninterrupted;
 
+pub use cipher::ClientCipher;
 pub(crate) use passwords::PasswordFile;
 pub use passwords::read_passwords;
 pub(crate) use text::read_bytes;

@@ -55,6 +55,9 @@ pub struct SecurityOptions {
     /// Clients must send one of the passwords in this file, which has one on each line
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
+    /// The passwords of administrators. Only the servers of protocols have a flag for it.
+    #[arg(skip)]
+    pub admin_password_file: Option<PathBuf>,
     /// Listen beyond loopback without authentication: anyone who reaches a port can read and change all data
     #[arg(long)]
     insecure: bool,
@@ -69,11 +72,20 @@ pub enum Audience {
     Monitoring,
 }
 
+/// The requests that an admitted client may send.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ClientRights {
+    /// All but the administrative ones.
+    Ordinary,
+    All,
+}
+
 /// The contents of the files.
 struct Secrets {
     #[cfg(feature = "tls")]
     tls: tls::TlsConfigs,
     passwords: Option<PasswordFile>,
+    admin_passwords: Option<PasswordFile>,
     peer_secrets: Option<PasswordFile>,
     /// For each address of a peer, the index of the first secret's spelling that the next connection proves.
     spelling_for: BTreeMap<String, usize>,
@@ -81,7 +93,7 @@ struct Secrets {
 
 impl Secrets {
     fn log_warnings(&self) {
-        let files = self.passwords.iter().chain(&self.peer_secrets);
+        let files = self.passwords.iter().chain(&self.admin_passwords).chain(&self.peer_secrets);
         files.flat_map(|file| &file.warnings).for_each(|warning| warn!("{warning}"));
     }
 }
@@ -148,21 +160,33 @@ impl SecurityOptions {
             tls_cert,
             tls_key,
             password_file,
+            admin_password_file,
             insecure: _,
         } = self;
-        let files = [peer_ca, peer_cert, peer_key, peer_secret_file, tls_cert, tls_key, password_file];
+        let files = [
+            peer_ca,
+            peer_cert,
+            peer_key,
+            peer_secret_file,
+            tls_cert,
+            tls_key,
+            password_file,
+            admin_password_file,
+        ];
         files.into_iter().flatten().map(|path| read_bytes(path).ok()).collect()
     }
 
     fn load(&self) -> Result<Secrets, String> {
         check_tls_feature(self.peer_ca.is_some() || self.tls_cert.is_some())?;
         let passwords = self.password_file.as_deref().map(PasswordFile::read).transpose()?;
+        let admin_passwords = self.admin_password_file.as_deref().map(PasswordFile::read).transpose()?;
         let read_secrets = |path| PasswordFile::read_secrets(path, SHORTEST_SECRET);
         let peer_secrets = self.peer_secret_file.as_deref().map(read_secrets).transpose()?;
         Ok(Secrets {
             #[cfg(feature = "tls")]
             tls: self.load_tls()?,
             passwords,
+            admin_passwords,
             peer_secrets,
             spelling_for: BTreeMap::new(),
         })
@@ -228,29 +252,40 @@ impl Credentials {
 
     /// Whether this is one of the passwords. The time that it takes does not show how much of one is right.
     pub fn accepts(&self, password: &[u8]) -> bool {
-        self.current()
-            .passwords
-            .iter()
-            .flat_map(PasswordFile::all)
-            .any(|known| known.as_bytes().ct_eq(password).into())
+        self.rights_of(password).is_some()
+    }
+
+    fn rights_of(&self, password: &[u8]) -> Option<ClientRights> {
+        let Secrets { passwords, admin_passwords, .. } = &*self.current();
+        let is_in = |file: &PasswordFile| file.all().any(|known| known.as_bytes().ct_eq(password).into());
+        match (passwords.as_ref().is_some_and(is_in), admin_passwords.as_ref().map(is_in)) {
+            (_, Some(true)) | (true, None) => Some(ClientRights::All),
+            (true, Some(false)) => Some(ClientRights::Ordinary),
+            (false, _) => None,
+        }
     }
 
     /// Returns whether a native client may continue. If there are passwords, its stream begins with one, after a length
     /// in four bytes, and the reply is one byte: 1 if it is right.
     pub async fn admit_native(&self, stream: &mut impl Stream) -> bool {
+        self.authenticate(stream).await.is_some()
+    }
+
+    /// Reads the password as [`admit_native`](Self::admit_native) does, and returns what the client may send.
+    pub(crate) async fn authenticate(&self, stream: &mut impl Stream) -> Option<ClientRights> {
         if !self.has_password() {
-            return true;
+            return Some(ClientRights::All);
         }
         let mut bytes = Vec::new();
         loop {
             let length = bytes.first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
             let missing = 4 + length - bytes.len();
             if missing == 0 {
-                let is_right = self.accepts(&bytes[4..]);
-                return write_all(stream, &[is_right.into()]).await.is_ok() && is_right;
+                let rights = self.rights_of(&bytes[4..]);
+                return write_all(stream, &[rights.is_some().into()]).await.ok().and(rights);
             }
             if length > LONGEST_PASSWORD || !matches!(read(stream, &mut bytes, missing).await, Ok(1..)) {
-                return false;
+                return None;
             }
         }
     }

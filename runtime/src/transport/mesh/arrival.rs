@@ -1,8 +1,8 @@
 //! Incoming streams, which the peers opened.
 
-use super::SharedMesh;
 use super::link::{before, encode_hello, read_hello};
 use super::records::{admit, heed};
+use super::{SharedMesh, directory};
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream, Task, accept, read};
 use crate::time::Duration;
@@ -47,7 +47,8 @@ async fn serve<R: Runtime>(shared: Rc<SharedMesh<R>>, id: u64, mut stream: R::St
     }
 }
 
-/// Exchanges hellos and returns the peer that opened the stream; `None` if its hello does not arrive in time.
+/// Exchanges hellos and returns the peer that opened the stream; `None` if its hello does not arrive in time, or the
+/// stream is not for frames.
 async fn handshake<R: Runtime>(
     shared: &SharedMesh<R>,
     id: u64,
@@ -62,6 +63,10 @@ async fn handshake<R: Runtime>(
     let from = theirs.from;
     let (mine, mut bytes) = encode_hello(shared, from);
     stream.write(&mut bytes);
+    if directory::is_exchange(shared, &theirs) {
+        before(shared, deadline, directory::reply(shared, stream, (mine, theirs), journals)).await;
+        return None;
+    }
     let known = shared.state.borrow().peer(from).is_some();
     let admitted = match (mine.agree(&theirs), journals) {
         (Err(why), _) => Err(why),
@@ -79,6 +84,7 @@ async fn handshake<R: Runtime>(
     }
     let older = shared.state.borrow_mut().assign_peer(id, from, theirs.versions.0);
     older.into_iter().for_each(Task::cancel);
+    directory::report_connection(shared, from);
     Some(Ok(from))
 }
 

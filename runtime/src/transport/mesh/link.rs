@@ -2,7 +2,7 @@
 
 use super::records::{admit, heed};
 use super::state::{ANNOUNCEMENT, LinkState};
-use super::{SharedMesh, removal};
+use super::{SharedMesh, directory, removal};
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream, read, remember};
 use crate::time::{Duration, Instant};
@@ -26,6 +26,7 @@ pub(super) async fn keep<R: Runtime>(shared: Rc<SharedMesh<R>>, node: NodeId) {
         let mut uptime = Duration::ZERO;
         let link = async {
             if let Some(mut stream) = open(&shared, node, &address).await {
+                directory::report_connection(&shared, node);
                 let since = shared.runtime.now().monotonic;
                 pump(&shared, node, &mut stream).await;
                 uptime = shared.runtime.now().monotonic.since(since);
@@ -50,6 +51,7 @@ pub(super) async fn keep<R: Runtime>(shared: Rc<SharedMesh<R>>, node: NodeId) {
             // This delay is always kept: two nodes that end each other's streams would connect without a pause.
             shared.runtime.sleep(until).await;
         }
+        poll_fn(|cx| shared.state.borrow_mut().poll_needed(cx, node)).await;
         if let Some(peer) = shared.state.borrow_mut().peer_mut(node) {
             peer.link = LinkState::Wanted;
             peer.admitted = false;

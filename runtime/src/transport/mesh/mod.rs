@@ -5,6 +5,7 @@
 //! address (`removal`). The tasks and the endpoint share one state, which is never borrowed across an `await`.
 
 mod arrival;
+pub(crate) mod directory;
 mod link;
 mod records;
 mod removal;
@@ -369,6 +370,8 @@ impl<R: Runtime> Endpoint for Mesh<R> {
 
 impl<R: Runtime> Drop for Mesh<R> {
     fn drop(&mut self) {
+        // The host has a handle of the mesh, so the two would keep each other.
+        let _directory = self.shared.state.borrow_mut().directory.take();
         let mut ended = core::mem::take(&mut self.tasks);
         for node in PeerSet::first(MAX_NODES).iter() {
             ended.extend(self.shared.state.borrow_mut().forget(node));

@@ -4,8 +4,9 @@ use super::SharedMesh;
 use super::link::before;
 use crate::id::NodeId;
 use crate::journal::DeviceOrigin;
-use crate::runtime::{Runtime, remember};
+use crate::runtime::{Runtime, Task, remember};
 use crate::time::{Duration, Instant};
+use crate::transport::journals::supersedes;
 use crate::transport::registry::{PeerJournals, Registry};
 use crate::transport::{JournalId, Journals, Refused};
 use alloc::rc::Rc;
@@ -109,12 +110,34 @@ pub(super) fn heed<R: Runtime>(
     if report.is_removed {
         state.removed = state.removed.with(shared.me);
     }
-    if let Some(recorded) = report.recorded.filter(|recorded| !shared.journal.may_follow(Some(*recorded))) {
+    let is_accepted = |recorded| match state.directory {
+        Some(_) => shared.journal == recorded || supersedes(shared.journal, recorded),
+        None => shared.journal.may_follow(Some(recorded)),
+    };
+    if let Some(recorded) = report.recorded.filter(|recorded| !is_accepted(*recorded)) {
         let why = Refused::SelfReformatted { by: node, recorded, own: shared.journal };
         state.retire(node, why);
         return Err(why);
     }
     if report.is_removed { Err(Refused::SelfRemoved(node)) } else { Ok(()) }
+}
+
+/// Records a journal that is the first of `node` or supersedes the recorded one. Returns the one that is then recorded.
+pub(super) fn record_successor<R: Runtime>(
+    shared: &SharedMesh<R>,
+    node: NodeId,
+    journal: JournalId,
+) -> JournalId {
+    let mut state = shared.state.borrow_mut();
+    if let Some(recorded) = state.records.of(node).filter(|recorded| !supersedes(journal, *recorded)) {
+        return recorded;
+    }
+    state.records.see(node, journal);
+    // A process may still run on the former journal. It is refused when it connects again.
+    let ended = state.remove_arrivals(|arrival| arrival.from == Some(node));
+    drop(state);
+    ended.into_iter().for_each(Task::cancel);
+    journal
 }
 
 /// Admits `node` with this journal once the journal is recorded durably. So for every value decided with the node's
@@ -125,6 +148,12 @@ pub(super) async fn admit<R: Runtime>(
     journal: JournalId,
     deadline: Instant,
 ) -> Result<(), Refused> {
+    if shared.state.borrow().directory.is_some() {
+        let recorded = record_successor(shared, node, journal);
+        if recorded != journal {
+            return Err(Refused::PeerReformatted { node, recorded, found: journal });
+        }
+    }
     let is_replacement = journal.origin == DeviceOrigin::Replacement;
     let journal = {
         let records = &mut shared.state.borrow_mut().records;

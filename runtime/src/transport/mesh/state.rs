@@ -1,5 +1,6 @@
 //! The state of a mesh: its peers, the incoming streams, and the inputs that wait for the process.
 
+use super::directory::DirectoryState;
 use super::records::KnownJournals;
 use super::{Limits, MeshCounters};
 use crate::buffer::{Buffer, Pool};
@@ -57,6 +58,7 @@ pub(super) struct MeshState<R: Runtime> {
     pub(super) overflows: (u64, NodeId),
     /// The nodes that were removed from the cluster.
     pub(super) removed: PeerSet,
+    pub(super) directory: Option<DirectoryState>,
 }
 
 pub(super) struct Peer<R: Runtime> {
@@ -83,7 +85,7 @@ pub(super) struct PeerContact {
     /// The text with which the peer began its last stream.
     pub(super) announced: Option<String>,
     /// The task that waits for a change of the announced address.
-    dialer: Option<Waker>,
+    pub(super) dialer: Option<Waker>,
     /// Whether the stream to the peer is open.
     pub(super) is_reached: bool,
     /// Whether the peer last connected with a replacement journal.
@@ -104,7 +106,7 @@ pub(super) enum LinkState {
 /// An incoming stream.
 pub(super) struct Arrival<R: Runtime> {
     id: u64,
-    from: Option<NodeId>,
+    pub(super) from: Option<NodeId>,
     pub(super) task: Option<R::Task>,
 }
 
@@ -143,6 +145,7 @@ impl<R: Runtime> MeshState<R> {
             unreleased: Vec::new(),
             overflows: (0, NodeId(0)),
             removed: PeerSet::EMPTY,
+            directory: None,
             peers: Vec::new(),
             arrivals: Vec::new(),
             next_arrival: 0,
@@ -245,6 +248,9 @@ impl<R: Runtime> MeshState<R> {
     }
 
     pub(super) fn refuse(&mut self, why: Refused) {
+        if self.is_routine(why) {
+            return;
+        }
         self.counts.refused += 1;
         self.counts.last_refused = Some(why);
     }

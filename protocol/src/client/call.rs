@@ -1,0 +1,332 @@
+//! One call: its attempts, and the nodes to which they go. Both clients run this code.
+
+use super::connection::{self, ConnectFailure, NodeConnection, SurveyReply};
+use super::identity::{ExpectedCluster, identify};
+use super::socket::ClientSocket;
+use super::{CallError, ClientCore};
+use crate::retry::AttemptFailure::{self, InDoubt, NotExecuted};
+use crate::retry::RequestAttempts;
+use crate::stack::FORBIDDEN_REQUEST;
+use crate::types::ADVICE;
+use seedfast_boundary::{BufferMut, NodeId, PeerSet};
+use seedfast_typed::__private::{MALFORMED_REQUEST, MAX_REQUEST};
+use seedfast_typed::{Disposition, TypedService, decode, encode};
+use std::collections::BTreeMap;
+use std::io;
+use std::marker::PhantomData;
+use std::time::{Duration, Instant};
+
+/// Maximum number of attempts of one call that have timed out, and whose responses are still accepted. The oldest stay.
+const MAX_OVERDUE: usize = 8;
+/// The time for which the client waits on each connection in turn, while it has several.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+struct FailedAttempt {
+    failure: AttemptFailure,
+    why: String,
+    /// Whether the node would fail further attempts in the same way.
+    is_permanent: bool,
+}
+
+impl FailedAttempt {
+    fn transient(failure: AttemptFailure, why: String) -> Self {
+        FailedAttempt { failure, why, is_permanent: false }
+    }
+
+    fn broken(error: io::Error) -> Self {
+        FailedAttempt::transient(InDoubt, connection::describe(&error))
+    }
+
+    fn permanent(failure: AttemptFailure, why: impl Into<String>) -> Self {
+        FailedAttempt { failure, why: why.into(), is_permanent: true }
+    }
+}
+
+/// A call owns the connections of its pending requests. Dropping it closes them, which releases what their nodes hold.
+pub(super) struct PendingCall<'a, S, T> {
+    core: &'a ClientCore<T>,
+    request: Vec<u8>,
+    is_idempotent: bool,
+    /// The nodes that redirects have named. A new leader may be no member yet in any book.
+    named: PeerSet,
+    /// The attempts that have timed out. A request may simply take that long at every node.
+    overdue: Vec<NodeConnection<T>>,
+    /// Whether an attempt of this round has sent the request.
+    has_sent: bool,
+    is_forbidden: bool,
+    service: PhantomData<fn() -> S>,
+}
+
+impl<'a, S: TypedService, T: ClientSocket> PendingCall<'a, S, T> {
+    pub(super) fn new(core: &'a ClientCore<T>, request: &S::Request) -> Self {
+        PendingCall {
+            core,
+            request: encode(request, BufferMut::new()).to_vec(),
+            is_idempotent: S::is_idempotent(request),
+            named: PeerSet::EMPTY,
+            overdue: Vec::new(),
+            has_sent: false,
+            is_forbidden: false,
+            service: PhantomData,
+        }
+    }
+
+    pub(super) async fn run(mut self, deadline: Instant) -> Result<S::Response, CallError> {
+        let (core, length) = (self.core, self.request.len());
+        if length > MAX_REQUEST {
+            return Err(CallError::NotExecuted(format!(
+                "it has {length} bytes, and the limit is {MAX_REQUEST}"
+            )));
+        }
+        // A retry just before the deadline would only turn a request that was not executed into one in doubt.
+        let last_retry = deadline - core.attempt_timeout.min(core.timeout / 5);
+        let (candidates, next) = (self.candidates(), core.node());
+        let first = candidates.iter().min_by_key(|node| *node != next).unwrap_or(next);
+        let mut attempts = RequestAttempts::new(candidates, first, self.is_idempotent);
+        let mut reasons = BTreeMap::new();
+        let mut unusable = PeerSet::EMPTY;
+        loop {
+            let node = attempts.target();
+            let addresses = core.routes().addresses(node);
+            let address = addresses.first().map_or("no address", String::as_str);
+            let failed = match self.attempt(node, address, deadline).await {
+                Ok(response) => return Ok(response),
+                Err(failed) => failed,
+            };
+            if let Some(response) = self.poll_overdue().await {
+                return Ok(response);
+            }
+            let reason = format!("node {} at {address}: {}", node.0, failed.why);
+            if self.is_forbidden && !attempts.is_in_doubt() {
+                return Err(CallError::Forbidden(reason));
+            }
+            // A node with two addresses gets a second attempt.
+            let is_repeated = reasons.insert(node, reason).is_some();
+            if failed.is_permanent && (is_repeated || core.routes().addresses(node).len() == 1) {
+                unusable = unusable.with(node);
+            }
+            let candidates = self.candidates();
+            attempts.set_servers(candidates);
+            let pause = attempts.fail(failed.failure).map(Duration::from);
+            core.routes().next = attempts.target();
+            let has_hope = !candidates.and_not(unusable).is_empty();
+            let Some(pause) = pause.filter(|pause| has_hope && Instant::now() + *pause < last_retry) else {
+                break;
+            };
+            if !pause.is_zero() {
+                T::sleep(pause).await;
+                if !std::mem::take(&mut self.has_sent) {
+                    self.ask_other_nodes(last_retry.min(Instant::now() + core.attempt_timeout)).await;
+                }
+            }
+        }
+        while !self.overdue.is_empty() && Instant::now() < deadline {
+            if let Some(response) = self.poll_overdue().await {
+                return Ok(response);
+            }
+        }
+        let why = reasons.into_values().collect::<Vec<_>>().join("; ");
+        Err(if attempts.is_in_doubt() { CallError::InDoubt(why) } else { CallError::NotExecuted(why) })
+    }
+
+    /// Returns the nodes to connect to. A client of one node needs the others until it has that node's present address.
+    fn candidates(&self) -> PeerSet {
+        let routes = self.core.routes();
+        match self.core.only {
+            Some(only) if routes.known().contains(only) => PeerSet::EMPTY.with(only),
+            _ => routes.servers().or(self.named.and(routes.known())),
+        }
+    }
+
+    /// Asks the remaining nodes for their books, after no candidate was reached. A spare may be a member by now.
+    async fn ask_other_nodes(&mut self, deadline: Instant) {
+        let (core, candidates) = (self.core, self.candidates());
+        let mut others = Vec::new();
+        let known = core.routes().known();
+        for node in known.and_not(candidates).iter() {
+            others.extend(core.routes().addresses(node).into_iter().map(|address| (node, address)));
+        }
+        let mut unidentified = None;
+        let has_news = |reply: SurveyReply| {
+            let mut routes = core.routes();
+            if matches!(routes.expected, ExpectedCluster::Listed(_)) {
+                unidentified = Some(reply);
+                return true;
+            }
+            routes.expected.admit(&reply.found) && routes.learn(&reply.found)
+        };
+        core.dialer.survey::<T>(others, deadline, has_news).await;
+        if let Some(reply) = unidentified {
+            let _ = self.admit(&reply, deadline).await;
+        }
+    }
+
+    async fn attempt(
+        &mut self,
+        node: NodeId,
+        address: &str,
+        deadline: Instant,
+    ) -> Result<S::Response, FailedAttempt> {
+        let core = self.core;
+        let attempt_deadline = deadline.min(Instant::now() + core.attempt_timeout);
+        let deadline = if self.is_idempotent { attempt_deadline } else { deadline };
+        let mut connection = self.connect(node, address, attempt_deadline).await.map_err(|failure| {
+            core.routes().avoid(node, address);
+            match failure {
+                ConnectFailure::Unreachable(why) => FailedAttempt::transient(NotExecuted(None), why),
+                ConnectFailure::Rejected(why) => FailedAttempt::permanent(NotExecuted(None), why),
+            }
+        })?;
+        if let Some(only) = core.only.filter(|only| *only != node) {
+            let verb = if core.routes().known().contains(only) { "supplied the" } else { "has no" };
+            return Err(FailedAttempt::transient(
+                NotExecuted(None),
+                format!("it {verb} address of node {}", only.0),
+            ));
+        }
+        // A spare or a removed node might leave the request in doubt, or respond from an outdated state.
+        if !self.candidates().contains(node) {
+            return Err(FailedAttempt::transient(NotExecuted(None), "it is no member".to_owned()));
+        }
+        self.has_sent = true;
+        connection.send(&self.request, deadline).await.map_err(FailedAttempt::broken)?;
+        let response = loop {
+            let until = if self.overdue.is_empty() { deadline } else { Instant::now() + POLL_INTERVAL };
+            if let Some(response) = self.receive(&mut connection, until).await? {
+                break response;
+            }
+            if let Some(response) = self.poll_overdue().await {
+                return Ok(response);
+            }
+            if Instant::now() >= deadline {
+                self.overdue.truncate(MAX_OVERDUE - 1);
+                self.overdue.push(connection);
+                return Err(FailedAttempt::broken(io::ErrorKind::TimedOut.into()));
+            }
+        };
+        core.routes().keep_idle(connection);
+        let failure = match S::disposition(&response) {
+            Disposition::Completed => {
+                core.routes().next = node;
+                return Ok(response);
+            }
+            Disposition::Redirect(named) => {
+                if let Some(named) = named.filter(|named| core.routes().known().contains(*named)) {
+                    self.named = self.named.with(named);
+                }
+                NotExecuted(named)
+            }
+            _ => InDoubt,
+        };
+        Err(FailedAttempt::transient(failure, format!("it responded {response:?}")))
+    }
+
+    /// Waits for the response to the last request of a connection. Returns `None` if it has not arrived in time.
+    async fn receive(
+        &mut self,
+        connection: &mut NodeConnection<T>,
+        until: Instant,
+    ) -> Result<Option<S::Response>, FailedAttempt> {
+        loop {
+            let received = connection.receive(until).await;
+            self.core.routes().learn_from(connection);
+            let bytes = match received {
+                Err(error) if connection::is_timeout(&error) => return Ok(None),
+                received => received.map_err(FailedAttempt::broken)?,
+            };
+            let (failure, why) = match decode::<(u64, S::Response)>(&bytes) {
+                Ok((number, response)) if number == connection.sequence => return Ok(Some(response)),
+                // This is a second response to an earlier request.
+                Ok(_) => continue,
+                Err(_) if bytes == MALFORMED_REQUEST => (
+                    NotExecuted(None),
+                    "it cannot decode the request: build both programs with the same types",
+                ),
+                Err(_) if bytes.starts_with(FORBIDDEN_REQUEST) => {
+                    self.is_forbidden = true;
+                    (NotExecuted(None), "this request needs an administrator's password")
+                }
+                Err(_) => {
+                    (InDoubt, "its response cannot be decoded: build both programs with the same types")
+                }
+            };
+            return Err(FailedAttempt::permanent(failure, why));
+        }
+    }
+
+    /// Returns the result of an attempt that has timed out, if one has arrived. Attempts that have failed are dropped.
+    async fn poll_overdue(&mut self) -> Option<S::Response> {
+        for mut connection in std::mem::take(&mut self.overdue) {
+            match self.receive(&mut connection, Instant::now() + POLL_INTERVAL).await {
+                Ok(None) => self.overdue.push(connection),
+                Ok(Some(response)) if S::disposition(&response) == Disposition::Completed => {
+                    self.core.routes().next = connection.node;
+                    return Some(response);
+                }
+                Ok(Some(_)) | Err(_) => {}
+            }
+        }
+        None
+    }
+
+    async fn connect(
+        &mut self,
+        expected: NodeId,
+        address: &str,
+        deadline: Instant,
+    ) -> Result<NodeConnection<T>, ConnectFailure> {
+        if let Some(connection) = self.core.routes().take_idle(expected) {
+            return Ok(connection);
+        }
+        let mut connection = self.core.dialer.open(address, deadline).await?;
+        let node = connection.node;
+        match connection.introduction.take() {
+            // A node that has taken over the address still leads to the members.
+            Some(found) if node == expected || found.book.is_some() => {
+                self.admit(&SurveyReply { expected, node, found }, deadline).await?
+            }
+            None if matches!(self.core.routes().expected, ExpectedCluster::Named(_)) => {
+                return Err(ConnectFailure::Rejected(
+                    "it runs Seedfast 0.1.5, which states no name: upgrade it".into(),
+                ));
+            }
+            _ => {}
+        }
+        if node != expected {
+            return Err(ConnectFailure::Rejected(format!(
+                "it is node {}: check the ids of the cluster",
+                node.0
+            )));
+        }
+        Ok(connection)
+    }
+
+    /// Checks the cluster and the types of a node, and takes its book.
+    async fn admit(&mut self, reply: &SurveyReply, deadline: Instant) -> Result<(), ConnectFailure> {
+        let (core, found) = (self.core, &reply.found);
+        let expected = core.routes().expected.clone();
+        if let ExpectedCluster::Listed(list) = expected {
+            let Some(cluster) = identify::<T>(&list, reply, &core.dialer, deadline).await else {
+                // More nodes may respond at the next attempt.
+                return Err(ConnectFailure::Unreachable(format!(
+                    "it seems to belong to {found}: correct the list, or give the cluster's name"
+                )));
+            };
+            // A concurrent call may have decided meanwhile.
+            if let undecided @ ExpectedCluster::Listed(_) = &mut core.routes().expected {
+                *undecided = ExpectedCluster::Known(cluster);
+            }
+        }
+        let mut routes = core.routes();
+        if !routes.expected.admit(found) {
+            return Err(ConnectFailure::Rejected(format!("it belongs to {found}: check the address")));
+        }
+        routes.learn(found);
+        match core.shapes.compare(&found.shapes) {
+            Ok(_) => Ok(()),
+            Err(difference) => {
+                Err(ConnectFailure::Rejected(format!("it has other types ({difference}): {ADVICE}")))
+            }
+        }
+    }
+}

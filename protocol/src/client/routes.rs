@@ -1,0 +1,119 @@
+//! What a client keeps between calls: its cluster, the members with their addresses, and idle connections.
+
+use super::connection::NodeConnection;
+use super::identity::ExpectedCluster;
+use super::socket::ClientSocket;
+use crate::serve::introduction::NodeIntroduction;
+use crate::serve::members::member_at;
+use crate::stack::book::AddressBook;
+use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_node::__private::cluster::Cluster;
+use std::collections::BTreeMap;
+
+pub(super) struct ClientRoutes<T> {
+    pub(super) expected: ExpectedCluster,
+    /// The node at which the next call begins.
+    pub(super) next: NodeId,
+    pub(super) list: Cluster,
+    /// The merged books of the nodes. It stays empty if the members are fixed.
+    book: AddressBook,
+    /// The nodes that serve no clients.
+    internal: PeerSet,
+    /// The nodes whose address in the book is tried next. The listed one may be outdated, or may be the only one that
+    /// leads through a proxy, so a failure switches to the other.
+    by_book: PeerSet,
+    /// The connections on which no request is pending.
+    idle: BTreeMap<NodeId, Vec<NodeConnection<T>>>,
+}
+
+impl<T: ClientSocket> ClientRoutes<T> {
+    pub(super) fn new(list: Cluster, expected: ExpectedCluster) -> Self {
+        ClientRoutes {
+            expected,
+            next: list.replicas[0].node,
+            list,
+            book: AddressBook::default(),
+            internal: PeerSet::EMPTY,
+            by_book: PeerSet::EMPTY,
+            idle: BTreeMap::new(),
+        }
+    }
+
+    /// Returns a copy for a client with other credentials or sockets.
+    pub(super) fn without_connections<U>(&self) -> ClientRoutes<U> {
+        let ClientRoutes { next, internal, by_book, .. } = *self;
+        ClientRoutes {
+            expected: self.expected.clone(),
+            list: self.list.clone(),
+            book: self.book.clone(),
+            idle: BTreeMap::new(),
+            next,
+            internal,
+            by_book,
+        }
+    }
+
+    /// Returns the nodes that have an address for clients.
+    pub(super) fn known(&self) -> PeerSet {
+        self.list.voters().or(self.book.entries.keys().copied().collect()).and_not(self.internal)
+    }
+
+    /// Returns the nodes that get requests without a redirect: the members, or else the listed ones.
+    pub(super) fn servers(&self) -> PeerSet {
+        Some(self.book.members.and(self.known()))
+            .filter(|members| !members.is_empty())
+            .unwrap_or(self.list.voters())
+    }
+
+    /// Returns the addresses of a node, beginning with the one to try next.
+    pub(super) fn addresses(&self, node: NodeId) -> Vec<String> {
+        let listed = self.list.replica(node).ok().cloned();
+        let stated = self.book.entries.get(&node).and_then(|entry| member_at(node, &entry.address));
+        let ordered = if self.by_book.contains(node) { [stated, listed] } else { [listed, stated] };
+        let mut addresses: Vec<_> =
+            ordered.iter().flatten().map(|member| member.clients.to_string()).collect();
+        addresses.dedup();
+        addresses
+    }
+
+    pub(super) fn avoid(&mut self, node: NodeId, address: &str) {
+        let is_listed = self.list.replica(node).is_ok_and(|member| member.clients.to_string() == address);
+        self.by_book = if is_listed { self.by_book.with(node) } else { self.by_book.without(node) };
+    }
+
+    /// Takes the book of an admitted node, and returns whether it had anything new.
+    pub(super) fn learn(&mut self, found: &NodeIntroduction) -> bool {
+        let Some(book) = &found.book else { return false };
+        let former = self.book.clone();
+        if self.book.entries.is_empty() {
+            self.book = book.clone();
+        }
+        self.book.merge(book);
+        self.internal = found.internal;
+        let removed = former.members.and_not(self.book.members);
+        self.idle.retain(|node, _| !removed.contains(*node));
+        self.book != former
+    }
+
+    /// Takes the introduction that has arrived on a connection since it was admitted.
+    pub(super) fn learn_from(&mut self, connection: &mut NodeConnection<T>) {
+        if let Some(found) = connection.introduction.take() {
+            self.learn(&found);
+        }
+    }
+
+    pub(super) fn take_idle(&mut self, node: NodeId) -> Option<NodeConnection<T>> {
+        loop {
+            let mut connection = self.idle.get_mut(&node)?.pop()?;
+            let is_reusable = connection.check_idle();
+            self.learn_from(&mut connection);
+            if is_reusable {
+                return Some(connection);
+            }
+        }
+    }
+
+    pub(super) fn keep_idle(&mut self, connection: NodeConnection<T>) {
+        self.idle.entry(connection.node).or_default().push(connection);
+    }
+}

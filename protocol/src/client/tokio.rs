@@ -1,0 +1,131 @@
+//! The client for Tokio.
+
+use super::call::PendingCall;
+use super::socket::ClientSocket;
+use super::{CallError, Client, ClientCore};
+use seedfast_boundary::NodeId;
+use seedfast_typed::TypedService;
+use socket2::SockRef;
+use std::fmt;
+use std::io::{self, Read};
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::time;
+
+/// Maximum number of calls in progress. Each has a connection to itself.
+const MAX_CALLS: usize = 256;
+
+/// A client for Tokio, with the rules and the settings of the [`Client`] from which it is made.
+///
+/// Clones share their connections. Up to 256 calls run at once, and further ones wait within their timeouts. The runtime
+/// needs its drivers for I/O and time.
+///
+/// ```no_run
+/// # use seedfast_protocol::{Client, prelude::TypedService};
+/// # async fn example<Raft: TypedService<Response: Send>>(request: Raft::Request) -> Result<(), Box<dyn std::error::Error>> {
+/// let client = Client::<Raft>::new("raft", "0=a:7300,1=b:7300,2=c:7300")?.into_tokio();
+/// let response = client.call(&request).await?;
+/// # Ok(()) }
+/// ```
+pub struct TokioClient<S> {
+    core: Arc<ClientCore<TcpStream>>,
+    permits: Arc<Semaphore>,
+    service: PhantomData<fn() -> S>,
+}
+
+impl<S: TypedService> Client<S> {
+    /// Converts this client into one for Tokio. Nothing connects before the first call.
+    pub fn into_tokio(self) -> TokioClient<S> {
+        TokioClient {
+            core: Arc::new(self.core.without_connections()),
+            permits: Arc::new(Semaphore::new(MAX_CALLS)),
+            service: PhantomData,
+        }
+    }
+}
+
+impl<S: TypedService<Response: Send>> TokioClient<S> {
+    /// Sends a request, and returns the first response that is [completed](seedfast_typed::Disposition::Completed).
+    ///
+    /// Dropping the future leaves the request in doubt. It is not sent again, and no other call is affected.
+    ///
+    /// # Errors
+    /// There is no such response in time, or the request must not be sent again.
+    pub fn call<'a>(
+        &'a self,
+        request: &S::Request,
+    ) -> impl Future<Output = Result<S::Response, CallError>> + Send + use<'a, S> {
+        let call = PendingCall::<S, _>::new(&self.core, request);
+        async move {
+            let deadline = Instant::now() + self.core.timeout;
+            let Ok(_permit) = time::timeout(self.core.timeout, self.permits.acquire()).await else {
+                return Err(CallError::NotExecuted(format!(
+                    "{MAX_CALLS} other calls of this client were in progress"
+                )));
+            };
+            Box::pin(call.run(deadline)).await
+        }
+    }
+
+    /// Returns the node at which the next call begins.
+    pub fn node(&self) -> NodeId {
+        self.core.node()
+    }
+}
+
+// A derived implementation would require `S: Clone`.
+impl<S> Clone for TokioClient<S> {
+    fn clone(&self) -> Self {
+        TokioClient { core: self.core.clone(), permits: self.permits.clone(), service: PhantomData }
+    }
+}
+
+impl<S> fmt::Debug for TokioClient<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "TokioClient({}, {})", self.core.dialer.protocol, self.core.routes().list)
+    }
+}
+
+impl ClientSocket for TcpStream {
+    async fn connect(address: &str, timeout: Duration) -> io::Result<Self> {
+        let socket = time::timeout(timeout, TcpStream::connect(address)).await??;
+        socket.set_nodelay(true)?;
+        Ok(socket)
+    }
+
+    async fn write_all(&mut self, mut bytes: &[u8], timeout: Duration) -> io::Result<()> {
+        let write = async {
+            while !bytes.is_empty() {
+                self.writable().await?;
+                match self.try_write(bytes) {
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                    written => bytes = &bytes[written?..],
+                }
+            }
+            Ok(())
+        };
+        time::timeout(timeout, write).await?
+    }
+
+    async fn read(&mut self, into: &mut [u8], timeout: Duration) -> io::Result<usize> {
+        time::timeout(timeout, self.async_io(Interest::READABLE, || (&*SockRef::from(&*self)).read(into)))
+            .await?
+    }
+
+    // `try_read` would miss a close that the reactor has not seen yet, and the next request would be in doubt.
+    fn read_now(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        (&*SockRef::from(&*self)).read(into)
+    }
+
+    async fn sleep(duration: Duration) {
+        time::sleep(duration).await;
+    }
+
+    fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+        tokio::spawn(task);
+    }
+}

@@ -1,0 +1,232 @@
+//! The addresses with which a node starts: those of its file `addresses`, and what its flags change about them.
+//!
+//! `protocol/tests/fixtures/addresses-1` shows the file. Only protocols with an address book have it.
+
+use super::data::{NodeIdentity, replace_file};
+use super::introduction::NodeIntroduction;
+use super::members::{self, address_of, member_at};
+use super::options::ServeNodeArgs;
+use super::shapes;
+use crate::definition::{NodeOrigin, ProtocolDefinition};
+use crate::stack::book::AddressBook;
+use crate::stack::{ClientFrontEnd, NodeRoster};
+use seedfast_boundary::NodeId;
+use seedfast_node::__private::cluster::{Cluster, ClusterMember};
+use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::__private::identity::{IdentityFormat, UnusableIdentity, with_checksum};
+use seedfast_node::__private::security::SecureRuntime;
+use seedfast_runtime::transport::Mesh;
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use tracing::{info, warn};
+
+pub(super) const FILE: &str = "addresses";
+const FORMAT: IdentityFormat =
+    IdentityFormat { title: "seedfast addresses", owner: "this program", newest: 1 };
+
+pub(super) struct KnownAddresses {
+    node: NodeId,
+    data: PathBuf,
+    book: AddressBook,
+    introduction: NodeIntroduction,
+}
+
+impl KnownAddresses {
+    /// Checks the flags of `serve` against the data directory, and returns the addresses that follow from both.
+    pub(super) fn resolve(
+        definition: &ProtocolDefinition,
+        identity: &NodeIdentity,
+        data: &Path,
+        options: &ServeNodeArgs,
+    ) -> Result<Self, ExitError> {
+        let has_book = definition.has_address_book();
+        let founders = options.cluster.as_ref().filter(|_| !has_book).unwrap_or(&identity.members);
+        members::check(definition, founders)?;
+        identity.check(definition, data, options.id.unwrap_or(identity.node), founders)?;
+        check_declared(definition, identity.origin())?;
+        let mut book = AddressBook::of_founders(
+            founders.replicas.iter().map(|member| (member.node, address_of(member))),
+        );
+        if has_book {
+            book = stored_or(book, identity, data)?;
+            apply_flags(&mut book, identity, options.address.as_deref(), options.cluster.as_ref())
+                .map_err(|why| ExitError::usage(format!("{} {why}", data.display())))?;
+        } else if options.address.is_some() {
+            return Err(ExitError::usage(format!(
+                "--address: the nodes of `{}` do not exchange addresses, because its members are fixed: use --cluster on all nodes",
+                definition.name
+            )));
+        }
+        let introduction = NodeIntroduction {
+            cluster: identity.cluster,
+            name: identity.name.clone(),
+            founders: founders.clone(),
+            internal: founders.voters().and_not(definition.servers(founders.voters())),
+            book: has_book.then(|| book.clone()),
+            shapes: (definition.client_shapes)(),
+        };
+        Ok(KnownAddresses { node: identity.node, data: data.to_owned(), book, introduction })
+    }
+
+    /// Returns all nodes, including this one and those that are no members.
+    pub(super) fn nodes(&self) -> Cluster {
+        Cluster { replicas: self.introduction.addresses(self.book.entries.keys().copied().collect()) }
+    }
+
+    /// Keeps the transport, the clients and the file up to date from now on. The caller holds the lock of the journal,
+    /// and has not waited since it opened the transport.
+    pub(super) fn attach(
+        &self,
+        runtime: &SecureRuntime,
+        mesh: &Mesh<SecureRuntime>,
+        front_end: &ClientFrontEnd,
+    ) -> NodeRoster<SecureRuntime> {
+        shapes::warn_if_untraceable(&self.introduction.shapes);
+        front_end.introduce(&self.introduction.encode());
+        let (data, front_end) = (self.data.clone(), front_end.clone());
+        let introduction = RefCell::new(self.introduction.clone());
+        let roster = NodeRoster::new(runtime, mesh, self.node, self.book.clone(), move |book| {
+            if let Err(why) = store(&data, book) {
+                warn!(
+                    "the file `{FILE}` cannot be written ({why}), so after a restart this node depends on its peers for new addresses"
+                );
+            }
+            let mut introduction = introduction.borrow_mut();
+            log_changes(&introduction.book.replace(book.clone()).unwrap_or_default(), book);
+            front_end.introduce(&introduction.encode());
+        });
+        if self.introduction.book.is_some() {
+            roster.share();
+        }
+        roster
+    }
+}
+
+/// Checks that the protocol can have a node of this origin.
+pub(super) fn check_declared(definition: &ProtocolDefinition, origin: NodeOrigin) -> Result<(), ExitError> {
+    let (what, method) = match origin {
+        NodeOrigin::Spare if !definition.changes_members => ("can join", "changes_members"),
+        NodeOrigin::LostData if !definition.recovers_lost_data => {
+            ("can rejoin without its data", "recovers_lost_data")
+        }
+        _ => return Ok(()),
+    };
+    Err(ExitError::usage(format!(
+        "no node {what}, because `{}` does not declare `Protocol::{method}`: if a node's data is lost, {}",
+        definition.name,
+        super::data::if_lost(definition)
+    )))
+}
+
+/// Returns the stored book, or else the one with which the node was formatted.
+fn stored_or(mut book: AddressBook, identity: &NodeIdentity, data: &Path) -> Result<AddressBook, ExitError> {
+    let path = data.join(FILE);
+    let unusable = |why: String| ExitError::usage(format!("{} {why}", path.display()));
+    match fs::read(&path) {
+        Ok(bytes) => book = decode(&bytes).map_err(unusable)?,
+        Err(why) if why.kind() == io::ErrorKind::NotFound => {}
+        Err(why) => return Err(unusable(format!("cannot be read: {why}"))),
+    }
+    let own = book.entries.entry(identity.node).or_default();
+    match &identity.joined {
+        Some(joined) if own.journal != Some(identity.journal()) => {
+            book.enter(identity.node, &joined.address, identity.journal())
+        }
+        _ => own.journal = Some(identity.journal()),
+    }
+    Ok(book)
+}
+
+/// Applies `--address` and `--cluster`. A unit file may still have the list of years ago, so an address that a node has
+/// left is ignored, unless the list also has the one to which this node moves now.
+fn apply_flags(
+    book: &mut AddressBook,
+    identity: &NodeIdentity,
+    address: Option<&str>,
+    list: Option<&Cluster>,
+) -> Result<(), String> {
+    let listed = list.map_or(&[][..], |list| &list.replicas);
+    let own_listed = listed.iter().find(|member| member.node == identity.node).map(address_of);
+    let is_known = |member: &ClusterMember| {
+        let addresses = book.entries.get(&member.node).into_iter().flat_map(|entry| entry.addresses());
+        addresses
+            .filter_map(|address| member_at(member.node, address))
+            .any(|known| known.peers == member.peers)
+    };
+    if let Some(list) = list
+        && identity.name.is_none()
+        && address.is_none()
+        && !listed.iter().any(is_known)
+    {
+        return Err(format!(
+            "belongs to another cluster: it was formatted for {}, not for {list}; check --data, or add --address if all nodes have moved",
+            identity.members
+        ));
+    }
+    let own = book.entries.entry(identity.node).or_default();
+    let wanted =
+        address.or(own_listed.as_ref().filter(|listed| !own.former.contains(listed)).map(String::as_str));
+    let moved = wanted.filter(|wanted| *wanted != own.address);
+    if let Some(address) = moved {
+        own.move_to(address, own.version.saturating_add(1));
+    } else if wanted.is_none() && own_listed.is_some() {
+        info!(
+            "--cluster has a former address of this node, which stays at {}: --address moves it back",
+            own.address
+        );
+    }
+    let is_current = moved.is_some() && moved == own_listed.as_deref();
+    for member in listed.iter().filter(|member| member.node != identity.node) {
+        let (entry, address) = (book.entries.entry(member.node).or_default(), address_of(member));
+        // The version stays, because only the node itself states its address. Until it has done so, the list decides.
+        if entry.version == 0 || is_current || !entry.former.contains(&address) {
+            entry.move_to(&address, entry.version);
+        }
+    }
+    Ok(())
+}
+
+fn log_changes(former: &AddressBook, book: &AddressBook) {
+    for (node, entry) in &book.entries {
+        if former.entries.get(node).is_none_or(|known| known.address != entry.address) {
+            info!("node {} is at {}", node.0, entry.address);
+        }
+    }
+    if book.members != former.members {
+        let members: Vec<u8> = book.members.iter().map(|node| node.0).collect();
+        info!(version = book.version, "the members are {members:?}");
+    }
+}
+
+pub(super) fn store(data: &Path, book: &AddressBook) -> io::Result<()> {
+    let text = encode(book);
+    let is_stored = fs::read_to_string(data.join(FILE)).is_ok_and(|stored| stored == text);
+    if is_stored { Ok(()) } else { replace_file(data, FILE, &text) }
+}
+
+fn encode(book: &AddressBook) -> String {
+    with_checksum(format!("{}\nformat: {}\n{book}", FORMAT.title, FORMAT.newest))
+}
+
+fn decode(bytes: &[u8]) -> Result<AddressBook, String> {
+    match FORMAT.verify(bytes) {
+        Err(newer @ UnusableIdentity::Newer(..)) => Err(newer.to_string()),
+        body => body.ok().and_then(|body| AddressBook::parse(&body)).ok_or_else(|| {
+            "is damaged: delete it, and start the node with the present addresses in --cluster".to_owned()
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn format_1_is_pinned_and_a_damaged_or_newer_file_is_refused() {
+        let text = include_str!("../../tests/fixtures/addresses-1");
+        assert_eq!(encode(&decode(text.as_bytes()).unwrap()), text);
+        assert!(decode(text.replace("node: 1", "node: 9").as_bytes()).unwrap_err().contains("damaged"));
+        assert!(decode(text.replace("format: 1", "format: 2").as_bytes()).unwrap_err().contains("newer"));
+    }
+}

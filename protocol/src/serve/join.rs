@@ -1,0 +1,152 @@
+//! `format --join` and `format --rejoin`: the identity of a node for a running cluster.
+//!
+//! Both only read from the cluster, so they can be interrupted and repeated. The peers record the node when it first runs.
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
+
+use super::addresses::check_declared;
+use super::data::{JoinedNode, NodeIdentity};
+use super::introduction::NodeIntroduction;
+use super::members::{self, member_at};
+use super::options::FormatNodeArgs;
+use crate::client::{ConnectFailure, NodeDialer};
+use crate::definition::{NodeOrigin, ProtocolDefinition};
+use crate::retry::ATTEMPT_TIMEOUT;
+use crate::stack::book::AddressBook;
+use clap::{ArgGroup, Args};
+use seedfast_boundary::id::MAX_NODES;
+use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_node::__private::access::Access;
+use seedfast_node::__private::cluster::HostPort;
+use seedfast_node::__private::exit_error::ExitError;
+use seedfast_runtime::journal::DeviceOrigin;
+use std::path::PathBuf;
+use std::thread;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+#[derive(Args)]
+#[command(next_help_heading = "For a running cluster", group(ArgGroup::new("running").conflicts_with_all(["cluster", "port"])))]
+pub(super) struct JoinArgs {
+    /// Create a spare under a new id, for the cluster of the node with this address for peers; several may be listed
+    #[arg(long, value_name = "HOST:PORT", group = "running", requires = "address", value_delimiter = ',', value_parser = members::parse_contact)]
+    join: Vec<HostPort>,
+    /// Like --join, but replace the lost data directory of this id, which can then never return
+    #[arg(long, value_name = "HOST:PORT", group = "running", value_delimiter = ',', value_parser = members::parse_contact)]
+    rejoin: Vec<HostPort>,
+    /// The address of the new node, written as in --cluster [default for --rejoin: its former one]
+    #[arg(long, value_name = "HOST:PORT", requires = "running", value_parser = members::parse_address)]
+    address: Option<String>,
+    /// Maximum time to wait for the running node
+    #[arg(long, value_name = "DURATION", default_value = "10s", requires = "running", value_parser = super::options::timeout)]
+    timeout: Duration,
+    /// Use TLS, and trust the authorities in this file
+    #[arg(long, value_name = "PEM", requires = "running")]
+    tls_ca: Option<PathBuf>,
+    /// Send the first password in this file
+    #[arg(long, value_name = "FILE", requires = "running")]
+    password_file: Option<PathBuf>,
+}
+
+impl JoinArgs {
+    pub(super) fn origin(&self) -> NodeOrigin {
+        match (&self.join[..], &self.rejoin[..]) {
+            ([], []) => NodeOrigin::Founder,
+            (_, []) => NodeOrigin::Spare,
+            _ => NodeOrigin::LostData,
+        }
+    }
+
+    /// Returns the introduction of the first listed node that responds.
+    fn ask(&self, dialer: &NodeDialer) -> Result<NodeIntroduction, String> {
+        let deadline = Instant::now() + self.timeout;
+        loop {
+            let (mut reasons, mut may_recover) = (Vec::new(), false);
+            for contact in self.join.iter().chain(&self.rejoin) {
+                let why = match dialer.ask(&contact.to_string(), self.timeout.min(ATTEMPT_TIMEOUT.into())) {
+                    Ok((_, Some(introduction))) if introduction.book.is_some() => return Ok(introduction),
+                    Ok(_) => "its build has fixed members: upgrade all nodes first".to_owned(),
+                    Err(ConnectFailure::Rejected(why)) => why,
+                    Err(ConnectFailure::Unreachable(why)) => {
+                        may_recover = true;
+                        format!("{why}: name a running node by its address for peers")
+                    }
+                };
+                reasons.push(format!("the node with clients at {contact}: {why}"));
+            }
+            if !may_recover || Instant::now() >= deadline {
+                return Err(reasons.join("; "));
+            }
+            thread::sleep(RETRY_DELAY);
+        }
+    }
+}
+
+/// Returns the identity of the new node, and its first address book.
+pub(super) fn prepare(
+    definition: &ProtocolDefinition,
+    options: &FormatNodeArgs,
+) -> Result<(NodeIdentity, AddressBook), ExitError> {
+    let FormatNodeArgs { id, name, device, running, .. } = options;
+    let origin = running.origin();
+    check_declared(definition, origin)?;
+    let access = Access::from_files(running.tls_ca.as_deref(), running.password_file.as_deref());
+    let dialer =
+        NodeDialer { protocol: definition.name.to_owned(), access: access.map_err(ExitError::usage)? };
+    let found = running.ask(&dialer).map_err(ExitError::usage)?;
+    if let Some(name) = name.as_ref().filter(|_| *name != found.name) {
+        return Err(ExitError::usage(format!(
+            "the running node belongs to {found}, and not to `{name}`: check its address"
+        )));
+    }
+    members::check(definition, &found.founders)?;
+    let mut book = found.book.unwrap_or_default();
+    let have_run = book.entries.iter().filter(|(_, entry)| entry.journal.is_some()).map(|(node, _)| *node);
+    check_id(*id, origin, found.founders.voters().or(have_run.collect())).map_err(ExitError::usage)?;
+
+    let former = book.entries.get(id).cloned().unwrap_or_default();
+    let address = running.address.clone().unwrap_or_else(|| former.address.clone());
+    let new = member_at(*id, &address);
+    for known in book.entries.iter().filter_map(|(node, entry)| member_at(*node, &entry.address)) {
+        if (known.node == *id || new.as_ref().is_some_and(|new| new.shares_address(&known)))
+            && let Ok((node, Some(other))) = dialer.ask(&known.clients.to_string(), ATTEMPT_TIMEOUT.into())
+            && (node, other.cluster) == (known.node, found.cluster)
+        {
+            let flag = if node == *id { "--id" } else { "--address" };
+            return Err(ExitError::usage(format!(
+                "node {} is running at {}: stop it first, or correct {flag}",
+                node.0, known.peers
+            )));
+        }
+    }
+
+    let mut identity = NodeIdentity::new(definition, found.name.as_deref(), &found.founders, *id, device);
+    if origin == NodeOrigin::LostData {
+        // The highest serial wins. The clock covers a replacement that the asked node has missed.
+        let replaced = former.journal.filter(|journal| journal.origin == DeviceOrigin::Replacement);
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as u64;
+        identity.serial =
+            now.max(replaced.map_or(0, |journal| journal.serial.saturating_add(1 + (identity.serial >> 40))));
+    }
+    identity.joined = Some(JoinedNode { origin, address: address.clone() });
+    book.enter(*id, &address, identity.journal());
+    Ok((identity, book))
+}
+
+fn check_id(node: NodeId, origin: NodeOrigin, used: PeerSet) -> Result<(), String> {
+    let id = node.0;
+    match (origin, used.contains(node)) {
+        (NodeOrigin::Spare, true) => Err(match PeerSet::first(MAX_NODES).and_not(used).iter().next() {
+            Some(NodeId(free)) => {
+                format!("the id {id} has been used in this cluster: choose a new one, such as --id {free}")
+            }
+            None => format!(
+                "this cluster has used all {MAX_NODES} ids: add a removed node again, or begin a new cluster"
+            ),
+        }),
+        (NodeOrigin::LostData, false) => {
+            Err(format!("this cluster has never had a node {id}: correct --id, or use --join for a new node"))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,83 @@
+//! The connections of a node's clients, and what the host sends on them without its process.
+
+use super::{FORBIDDEN_REQUEST, INTRODUCE, STATUS};
+use seedfast_boundary::{Duration, GroupId};
+use seedfast_runtime::__private::frame::FramedRequest;
+use seedfast_runtime::__private::{Connections, HostResponder, RequestRoute, protocol_clients, serve_client};
+use seedfast_runtime::runtime::clients::{Clients, Limits};
+use seedfast_runtime::runtime::{Runtime, Stream};
+use std::cell::RefCell;
+use std::rc::Rc;
+
+/// The connections of a node's clients. Clones refer to the same ones.
+#[derive(Clone)]
+pub(crate) struct ClientFrontEnd {
+    pub(crate) clients: Clients,
+    pub(crate) connections: Connections,
+    introduction: Rc<RefCell<Rc<str>>>,
+    /// Returns the response to [`STATUS`].
+    pub(crate) status: Rc<dyn Fn() -> Vec<u8>>,
+}
+
+/// The host's side of one connection.
+struct ConnectionHost<'a> {
+    front_end: &'a ClientFrontEnd,
+    /// The last introduction that was sent.
+    introduced: RefCell<Option<Rc<str>>>,
+    is_forbidden: fn(&[u8]) -> bool,
+}
+
+impl ClientFrontEnd {
+    pub(crate) fn new(patience: Duration) -> Self {
+        ClientFrontEnd {
+            clients: protocol_clients(Limits { patience, ..Limits::SHIPPED }),
+            connections: Connections::default(),
+            introduction: Rc::default(),
+            status: Rc::new(Vec::new),
+        }
+    }
+
+    /// Sets the introduction, and sends it to the clients that have asked for an earlier one. They would otherwise miss
+    /// a change of members while their calls succeed, or while they are idle.
+    pub(crate) fn introduce(&self, introduction: &str) {
+        self.introduction.replace(introduction.into());
+        self.connections.wake_all();
+    }
+
+    /// Serves a stream that has been greeted and admitted. Forbidden requests reach neither the process nor a recording.
+    pub(crate) async fn serve(
+        self,
+        runtime: impl Runtime,
+        stream: impl Stream,
+        is_forbidden: fn(&[u8]) -> bool,
+    ) {
+        let host = ConnectionHost { front_end: &self, introduced: RefCell::default(), is_forbidden };
+        let route =
+            RequestRoute { group: GroupId(0), accepts: &|_| true, always_responds: false, host: Some(&host) };
+        serve_client(runtime, stream, self.clients.connect(), route, self.connections.clone()).await;
+    }
+}
+
+impl HostResponder for ConnectionHost<'_> {
+    fn respond(&self, request: &FramedRequest) -> Option<Vec<u8>> {
+        match &*request.bytes {
+            INTRODUCE => Some(self.take_notice()),
+            STATUS => Some((self.front_end.status)()),
+            bytes if (self.is_forbidden)(bytes) => {
+                Some([FORBIDDEN_REQUEST, &request.sequence.to_le_bytes()].concat())
+            }
+            _ => None,
+        }
+    }
+
+    fn has_notice(&self) -> bool {
+        self.introduced
+            .borrow()
+            .as_ref()
+            .is_some_and(|sent| !Rc::ptr_eq(sent, &self.front_end.introduction.borrow()))
+    }
+
+    fn take_notice(&self) -> Vec<u8> {
+        self.introduced.borrow_mut().insert(self.front_end.introduction.borrow().clone()).as_bytes().to_vec()
+    }
+}
