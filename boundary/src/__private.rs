@@ -9,6 +9,12 @@ pub use crate::one_line::{breaks_line, one_line};
 /// The operation under which a turn describes the messages that it receives from its own node. Incarnations begin at 1.
 pub const OWN_MESSAGES: OperationId = OperationId { incarnation: Incarnation(0), number: 0 };
 
+/// The operation under which a turn describes a line from `tracing` or `log`. The line begins with its level.
+pub const LIBRARY_LINE: OperationId = OperationId { incarnation: Incarnation(0), number: 1 };
+
+/// Begins the description of a frame of an ordered link that has no message. Timelines leave it out.
+pub const LINK_CONTROL: &str = "(link)";
+
 /// The description of the write with which an idle log marks its end. Timelines leave it out.
 pub const IDLE_MARK: &str = "idle mark";
 

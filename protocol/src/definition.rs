@@ -2,7 +2,7 @@
 
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, PeerSet, Process};
-use seedfast_typed::__private::{ServingProcess, TypeShapes};
+use seedfast_typed::__private::{Messaging, ServingProcess, TypeShapes, set_messaging};
 use seedfast_typed::{MetricSet, Typed, TypedProcess, TypedService};
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -54,12 +54,18 @@ impl NodeConfig {
 
 /// A process whose typed state invariants and monitoring can read.
 pub(crate) trait InspectableProcess: Process {
+    fn set_messaging(&mut self, messaging: Messaging);
+
     fn state(&self) -> &dyn Any;
     fn report_metrics(&self, metrics: &mut MetricSet);
     fn check_readiness(&self, now: Instant) -> Result<(), String>;
 }
 
 impl<P: TypedProcess + 'static> InspectableProcess for Typed<P> {
+    fn set_messaging(&mut self, messaging: Messaging) {
+        set_messaging(self, messaging);
+    }
+
     fn state(&self) -> &dyn Any {
         self.protocol()
     }
@@ -74,6 +80,10 @@ impl<P: TypedProcess + 'static> InspectableProcess for Typed<P> {
 }
 
 impl<S: TypedService> InspectableProcess for ServingProcess<S> {
+    fn set_messaging(&mut self, messaging: Messaging) {
+        set_messaging(&mut self.0, messaging);
+    }
+
     fn state(&self) -> &dyn Any {
         self.0.protocol()
     }
@@ -126,6 +136,7 @@ pub(crate) struct ProtocolDefinition {
     pub(crate) is_administrative: fn(&[u8]) -> bool,
     pub(crate) changes_members: bool,
     pub(crate) recovers_lost_data: bool,
+    pub(crate) messaging: Messaging,
 }
 
 impl ProtocolDefinition {
@@ -175,6 +186,10 @@ impl ProtocolDefinition {
         by_node.nth(node.0.into()).unwrap_or(&self.groups[0])
     }
 
+    pub(crate) fn has_servers(&self) -> bool {
+        self.groups.iter().any(|group| group.serves_clients)
+    }
+
     /// Returns those of `nodes` to which clients send requests.
     pub(crate) fn servers(&self, nodes: PeerSet) -> PeerSet {
         nodes.iter().filter(|node| self.group_of(*node).serves_clients).collect()
@@ -182,6 +197,8 @@ impl ProtocolDefinition {
 
     /// Creates the process of a node, for one incarnation.
     pub(crate) fn process(&self, config: &NodeConfig) -> Box<dyn InspectableProcess> {
-        (self.group_of(config.node).factory)(config)
+        let mut process = (self.group_of(config.node).factory)(config);
+        process.set_messaging(self.messaging);
+        process
     }
 }

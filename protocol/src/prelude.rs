@@ -1,8 +1,11 @@
 //! What a protocol, its simulation and its `main` need: `use seedfast::prelude::*`.
 
-pub use crate::{LogError, LogEvent, NodeConfig, NodeOrigin, Protocol, TypedLog};
+pub use crate::{LogError, LogEvent, NoClients, NodeConfig, NodeOrigin, Protocol, TypedLog};
 pub use seedfast_boundary::{DeviceId, Duration, Input, Instant, Media, NodeId, PeerSet, Start, TimerId};
-pub use seedfast_typed::{Context, Disposition, MetricSet, ReplyTo, TypedProcess, TypedService, TypedWal};
+pub use seedfast_boundary::{ensures, invariant, requires};
+pub use seedfast_typed::{
+    Context, Disposition, MetricSet, ReplyTo, TypedProcess, TypedService, TypedWal, ValueTimers,
+};
 pub use std::process::ExitCode;
 
 #[cfg(feature = "sim")]

@@ -3,7 +3,7 @@
 use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
-use seedfast_typed::__private::{ServingProcess, protocol_node};
+use seedfast_typed::__private::{Messaging, ServingProcess, protocol_node};
 use seedfast_typed::{TypedProcess, TypedService};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -33,6 +33,10 @@ impl<S: TypedService> Protocol<S> {
         nodes: u8,
         node: impl Fn(&NodeConfig) -> S + Send + Sync + 'static,
     ) -> Self {
+        Self::empty(name).servers(nodes, node)
+    }
+
+    pub(crate) fn empty(name: &'static str) -> Self {
         let definition = ProtocolDefinition {
             name,
             groups: Vec::new(),
@@ -42,14 +46,14 @@ impl<S: TypedService> Protocol<S> {
             is_administrative: seedfast_typed::__private::is_administrative::<S>,
             changes_members: false,
             recovers_lost_data: false,
+            messaging: Messaging { has_inner_kinds: true, ..Messaging::default() },
         };
-        let empty = Protocol {
+        Protocol {
             definition,
             #[cfg(feature = "sim")]
             simulation: crate::simulation::SimulationSpec::new(name),
             service: PhantomData,
-        };
-        empty.servers(nodes, node)
+        }
     }
 
     /// Adds nodes of another type that also serve clients. They get the next ids.
@@ -115,6 +119,15 @@ impl<S: TypedService> Protocol<S> {
     /// the others. Its origin is then [`LostData`](crate::NodeOrigin::LostData). By default, its peers refuse it.
     pub fn recovers_lost_data(mut self) -> Self {
         self.definition.recovers_lost_data = true;
+        self
+    }
+
+    /// Declares that messages must arrive in order, once and without gaps until their connection breaks, as over TCP.
+    /// Both ends then get `TypedProcess::link_down`, and `link_up` when they can send again.
+    ///
+    /// It holds in the simulator and on real machines, where a node refuses peers without this declaration.
+    pub fn ordered_links(mut self) -> Self {
+        self.definition.messaging.is_ordered = true;
         self
     }
 

@@ -8,6 +8,7 @@ use seedfast_boundary::{
 };
 use std::cell::RefCell;
 use std::future::Future;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::rc::Rc;
 
@@ -147,9 +148,10 @@ impl Process for AsyncNode {
                 Path::Server(NodeId(_)) | Path::Out | Path::In => {}
             }
         };
-        let timer = inner.run(&mut self.executor, send);
+        // After a panic the world needs its own outbox too, for the descriptions in it.
+        let timer = catch_unwind(AssertUnwindSafe(|| inner.run(&mut self.executor, send)));
         core::mem::swap(out, &mut *inner.out.borrow_mut());
-        if let Some(at) = timer {
+        if let Some(at) = timer.unwrap_or_else(|panic| resume_unwind(panic)) {
             out.push(Output::Timer { id: TIMER, at: Some(at) });
         }
         if let Some(why) = &*self.ended.borrow() {

@@ -4,12 +4,16 @@ mod burst;
 mod clock;
 mod node;
 
+pub(crate) use clock::LocalClock;
 pub use clock::WALL_EPOCH;
 pub(crate) use node::{CrashPosition, NextTurn, Node, PendingCrash};
 
 use crate::draw::{Purpose, SeedKeys};
+use crate::host::ClockCopy;
 use crate::plan::RunSchedule;
+use crate::scene::Scene;
 use core::ops::{Index, IndexMut};
+use seedfast_boundary::{Instant, NodeId, Now};
 
 /// The nodes, by their numbers.
 #[derive(Default)]
@@ -39,6 +43,22 @@ impl NodeTable {
     /// Returns the reading of a node's monotonic clock at a true time.
     pub(crate) fn monotonic(&self, n: usize, now: u64) -> u64 {
         self.nodes[n].clock.monotonic(now)
+    }
+
+    pub(crate) fn read_clocks(&self, n: usize, now: u64) -> Now {
+        self.nodes[n].clock.read(now)
+    }
+
+    /// Gives the scene the true time, and the clocks that have changed.
+    pub(crate) fn show_time(&mut self, at: Instant, scene: &mut dyn Scene) {
+        scene.before_turn(at);
+        for (node, id) in self.nodes[..self.count].iter_mut().zip(0..) {
+            if !std::mem::replace(&mut node.clock.is_copied, true)
+                && let Some(host) = scene.process_host()
+            {
+                host.set_clock(NodeId(id), ClockCopy(node.clock.clone()));
+            }
+        }
     }
 
     /// Draws the ends of later bursts from other keys.

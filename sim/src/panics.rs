@@ -69,6 +69,23 @@ pub fn is_catching_panics() -> bool {
     CATCHING.with_borrow(|catching| catching.depth > 0)
 }
 
+/// A panic on its way to the thread that waits for the work, where it is caught or printed.
+pub struct CarriedPanic(Box<CaughtPanic>);
+
+impl CarriedPanic {
+    /// Runs `work`, and returns its panic.
+    pub fn of(work: &mut dyn FnMut()) -> Option<Self> {
+        catch(work).err().map(CarriedPanic)
+    }
+
+    /// Continues the panic on this thread.
+    pub fn resume(self) -> ! {
+        assert!(is_catching_panics(), "{}", self.0.text);
+        CATCHING.with_borrow_mut(|catching| catching.panic = *self.0);
+        resume_unwind(Box::new(()))
+    }
+}
+
 /// Runs a turn. If the process panics, the turn's only output is a halt.
 #[cold]
 pub(crate) fn turn_or_halt(process: &mut dyn Process, now: Now, input: Input, out: &mut Outbox) {

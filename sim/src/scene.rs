@@ -247,6 +247,12 @@ pub trait Scene {
     #[doc(hidden)]
     fn before_turn(&mut self, _at: Instant) {}
 
+    /// Returns what surrounds the processes.
+    #[doc(hidden)]
+    fn process_host(&self) -> Option<std::rc::Rc<dyn crate::host::ProcessHost>> {
+        None
+    }
+
     /// Checks the state after a turn of a process. Called only if [`checks_every_turn`](Self::checks_every_turn)
     /// returns true.
     ///

@@ -43,6 +43,7 @@ use crate::context::{QueuedEvent, WorldContext};
 use crate::deviation::Deviation;
 use crate::evidence::Evidence;
 use crate::faults::FaultTable;
+use crate::host::hosted;
 use crate::network::NetworkModel;
 use crate::nodes::{Node, NodeTable};
 use crate::outcome::{Broken, Outcome};
@@ -209,6 +210,10 @@ impl World {
     /// Processes the next event. Returns false when the run is over (done, violated, its end reached, stopped by the
     /// sink) or no event is left.
     pub fn step(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> bool {
+        hosted(scene, |scene| self.step_here(scene, trace))
+    }
+
+    fn step_here(&mut self, scene: &mut dyn Scene, trace: &mut dyn TraceSink) -> bool {
         if self.has_ended() {
             return false;
         }
@@ -224,6 +229,7 @@ impl World {
     /// Ends a run whose time is up, unless the scene moves its end. Returns whether the run continues.
     #[cold]
     fn extend_or_end(&mut self, scene: &mut dyn Scene) -> bool {
+        self.show_time(scene);
         match scene.later_end(self.now()).filter(|end| *end > self.now()) {
             Some(end) => self.cx.timeline.set_end(end.as_nanos()),
             None => self.cx.status.end(),
@@ -251,9 +257,12 @@ impl World {
 
     /// Processes all events up to and including true time `at`, and advances the clock to it.
     pub fn run_until(&mut self, at: Instant, scene: &mut dyn Scene, trace: &mut dyn TraceSink) {
-        while !self.has_ended() && self.cx.timeline.first().is_some_and(|next| next.at() <= at.as_nanos()) {
-            self.step(scene, trace);
-        }
+        hosted(scene, |scene| {
+            while !self.has_ended() && self.cx.timeline.first().is_some_and(|next| next.at() <= at.as_nanos())
+            {
+                self.step_here(scene, trace);
+            }
+        });
         if !self.has_ended() {
             self.cx.timeline.idle_until(at.as_nanos());
         }

@@ -59,7 +59,7 @@ impl QueueAccount {
         self.counted = outputs.len();
     }
 
-    fn queued(&mut self, peer: NodeId) -> &mut usize {
+    pub(crate) fn queued(&mut self, peer: NodeId) -> &mut usize {
         let index = usize::from(peer.0);
         if index >= self.queued.len() {
             self.queued.resize(index + 1, 0);

@@ -22,8 +22,9 @@ impl PreparedOutput {
     /// Prepares what [`Context::send`] would send.
     pub fn message<P: TypedProcess>(to: NodeId, message: &P::Message, cx: &mut Context<'_, P>) -> Self {
         let bytes = encode(message, cx.out.buffer());
-        let group = if to == cx.node { TO_ITSELF } else { GroupId(0) };
-        PreparedOutput { destination: PreparedDestination::Node(to, Kind(bytes[0]), group), bytes }
+        let (kind, group) = cx.deferred_route(message, &bytes);
+        let group = if to == cx.node { TO_ITSELF } else { group };
+        PreparedOutput { destination: PreparedDestination::Node(to, kind, group), bytes }
     }
 
     /// Prepares what [`Context::respond`] would send.

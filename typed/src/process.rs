@@ -1,10 +1,16 @@
 //! A protocol whose messages are values, and the process around it.
 
+mod ordered;
+
 use crate::encode;
 use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, decode_bounded};
+use crate::kinds::first_variant;
 use crate::limits::{QueueAccount, SizeLimits};
+use crate::links::frame::LinkFrame;
+use crate::links::{LINK_TIMEOUT, OrderedLinks};
 use crate::metrics::MetricSet;
 use crate::prepared::take_own_messages;
+use crate::timers::LeasedTimerIds;
 use seedfast_boundary::__private::{HostNote, OWN_MESSAGES, QueueRelease, note};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
@@ -23,16 +29,35 @@ const LOOPBACK: TimerId = TimerId(u16::MAX - 1);
 /// The encoded messages of a node to itself; `None` if they are discarded.
 type LoopbackQueue = Option<Vec<Vec<u8>>>;
 
+/// The transport marks its announcements with the kind above this one.
+const MAX_KIND: u8 = 254;
+
+/// How a node treats its messages.
+#[derive(Clone, Copy)]
+pub struct Messaging {
+    /// Whether they travel on ordered links.
+    pub is_ordered: bool,
+    /// The time without an acknowledgement after which such a link breaks.
+    pub link_timeout: Duration,
+    /// Whether the kind of a message is the variant of the first enum in it. In 0.1.5 it was the first byte.
+    pub has_inner_kinds: bool,
+}
+
+impl Default for Messaging {
+    fn default() -> Self {
+        Messaging { is_ordered: false, link_timeout: LINK_TIMEOUT, has_inner_kinds: false }
+    }
+}
+
 /// One node of a protocol. Each call is one turn.
 pub trait TypedProcess: Sized {
-    /// The messages between nodes. Traces show their `Debug` form. The variant of an enum is the [`Kind`] of the
-    /// message, by which a schedule can starve it.
+    /// The messages between nodes.
     type Message: Serialize + DeserializeOwned + Debug;
 
     /// Begins an incarnation.
     fn start(&mut self, start: &Start, cx: &mut Context<'_, Self>);
 
-    /// Processes a message. It may be late, duplicated or reordered; damaged ones are discarded before.
+    /// Processes a message. It may be late and, without ordered links, duplicated or reordered; damaged ones are discarded before.
     fn receive(&mut self, from: NodeId, message: Self::Message, cx: &mut Context<'_, Self>);
 
     /// Processes a timer that is due.
@@ -40,6 +65,30 @@ pub trait TypedProcess: Sized {
 
     /// Processes any other input, such as a client's request, a completion or the end of a burst.
     fn input(&mut self, _input: Input, _cx: &mut Context<'_, Self>) {}
+
+    /// With ordered links: a connection to `peer` has begun. This precedes its first message.
+    fn link_up(&mut self, _peer: NodeId, _cx: &mut Context<'_, Self>) {}
+
+    /// With ordered links: the connection to `peer` has ended, and its last messages may be lost in both directions.
+    /// Messages to `peer` are discarded until [`link_up`](Self::link_up).
+    fn link_down(&mut self, _peer: NodeId, _cx: &mut Context<'_, Self>) {}
+
+    /// With ordered links: whether the node can process messages yet. Return false while it reads its log, because a
+    /// message that it ignored would be a gap.
+    fn accepts_links(&self) -> bool {
+        true
+    }
+
+    /// Returns the [`Kind`] of a message, up to 254, by which seeds aim faults at rare messages. By default it is the
+    /// variant of an enum, and in a `Protocol` that of the first enum within the message.
+    fn message_kind(_message: &Self::Message) -> Option<u8> {
+        None
+    }
+
+    /// Describes a message for reports. By default they show its `Debug` form.
+    fn describe_message(_message: &Self::Message) -> Option<String> {
+        None
+    }
 
     /// Processes an [`Input::Receive`] that is no `Message` and belongs to another group than 0. A protocol that embeds
     /// another process, such as a replica, gives it a group of its own and passes its frames on from here.
@@ -83,6 +132,9 @@ pub struct Context<'a, P> {
     members: &'a mut PeerSet,
     loopback: &'a mut LoopbackQueue,
     queues: &'a mut QueueAccount,
+    pub(crate) timer_ids: &'a mut LeasedTimerIds,
+    has_inner_kinds: bool,
+    deferred_group: GroupId,
     protocol: PhantomData<P>,
 }
 
@@ -106,8 +158,22 @@ impl<P: TypedProcess> Context<'_, P> {
     /// Sends a message to the other nodes among `to`. It is encoded once.
     pub fn multicast(&mut self, to: PeerSet, message: &P::Message) {
         let frame = encode(message, self.out.buffer());
-        // Postcard begins an enum with the index of its variant.
-        self.out.send(to.without(self.node), Kind(frame[0]), GroupId(0), frame);
+        self.out.send(to.without(self.node), self.kind_of(message, &frame), GroupId(0), frame);
+    }
+
+    /// Returns the kind and the group with which a later turn sends a message to a peer. An ordered link discards the
+    /// message if its connection breaks before that.
+    pub(crate) fn deferred_route(&self, message: &P::Message, encoded: &[u8]) -> (Kind, GroupId) {
+        (self.kind_of(message, encoded), self.deferred_group)
+    }
+
+    fn kind_of(&self, message: &P::Message, encoded: &[u8]) -> Kind {
+        Kind(match P::message_kind(message) {
+            Some(kind) => kind.min(MAX_KIND),
+            None if self.has_inner_kinds => first_variant(message).unwrap_or(0).min(MAX_KIND.into()) as u8,
+            // Postcard begins an enum with the index of its variant.
+            None => encoded[0],
+        })
     }
 
     /// Reports that the protocol has decided on these members. [`nodes`](Self::nodes), the transport, clients and judges
@@ -135,7 +201,8 @@ impl<P: TypedProcess> Context<'_, P> {
         self.queues.room(peer)
     }
 
-    /// Sets a timer, replacing its former setting.
+    /// Sets a timer, replacing its former setting. The `Duration` of `std` needs `.into()` here, unlike in
+    /// [`ValueTimers`](crate::ValueTimers).
     pub fn set_timer(&mut self, id: TimerId, after: Duration) {
         self.out.timer(id, Some(self.now.monotonic + after));
     }
@@ -168,11 +235,19 @@ pub struct Typed<P> {
     queues: QueueAccount,
     /// Whether the host sends [`QueueRelease`]s. Otherwise the queues count as empty after each burst.
     has_transport: bool,
+    messaging: Messaging,
+    links: Option<Box<OrderedLinks>>,
+    timer_ids: LeasedTimerIds,
 }
 
 /// Wraps a node of a `Protocol`, which receives the messages that it sends to itself.
 pub fn protocol_node<P: TypedProcess>(protocol: P, nodes: PeerSet, has_transport: bool) -> Typed<P> {
     Typed { loopback: Some(Vec::new()), has_transport, ..Typed::new(protocol, nodes) }
+}
+
+/// Configures a node. After its start, only the timeout may change.
+pub fn set_messaging<P>(node: &mut Typed<P>, messaging: Messaging) {
+    node.messaging = messaging;
 }
 
 impl<P: TypedProcess> Typed<P> {
@@ -187,6 +262,9 @@ impl<P: TypedProcess> Typed<P> {
             loopback: None,
             queues: QueueAccount::default(),
             has_transport: false,
+            messaging: Messaging::default(),
+            links: None,
+            timer_ids: LeasedTimerIds::default(),
         }
     }
 
@@ -202,9 +280,12 @@ impl<P: TypedProcess> Typed<P> {
         out: &mut Outbox,
         turn: impl FnOnce(&mut P, &mut Context<'_, P>),
     ) {
-        let Typed { protocol, node, nodes, random, loopback, queues, .. } = self;
+        let Typed { protocol, node, nodes, random, loopback, queues, links, timer_ids, messaging, .. } = self;
         let first = out.outputs().len();
         queues.counted = first;
+        if let Some(links) = links {
+            links.report_backlogs(queues);
+        }
         turn(
             protocol,
             &mut Context {
@@ -216,10 +297,16 @@ impl<P: TypedProcess> Typed<P> {
                 out,
                 loopback,
                 queues,
+                timer_ids,
+                has_inner_kinds: messaging.has_inner_kinds,
+                deferred_group: links.as_ref().map_or(GroupId(0), |links| links.deferred_group()),
                 protocol: PhantomData,
             },
         );
-        queues.count(out.outputs());
+        match links {
+            Some(links) => links.wrap_messages(first, now.monotonic, out),
+            None => queues.count(out.outputs()),
+        }
         let own = take_own_messages(out, first);
         if let Some(queue) = loopback
             && !own.is_empty()
@@ -243,18 +330,18 @@ impl<P: TypedProcess> Typed<P> {
                 Err(failure) => Self::report(from, &failure, cx.out),
             },
             Input::Timer { id: LOOPBACK } if let Some(frames) = cx.loopback.as_mut().map(std::mem::take) => {
-                let messages = || frames.iter().map(|frame| Self::decode(frame));
+                let messages: Vec<_> = frames.iter().map(|frame| Self::decode(frame)).collect();
                 cx.out.describe_write(OWN_MESSAGES, || {
-                    messages().flatten().map(|message| format!("{message:?}")).collect::<Vec<_>>().join(", ")
+                    messages.iter().flatten().map(Self::text).collect::<Vec<_>>().join(", ")
                 });
-                for message in messages() {
-                    match message {
-                        Ok(message) => protocol.receive(cx.node, message, cx),
-                        Err(failure) => Self::report(cx.node, &failure, cx.out),
-                    }
+                for message in messages {
+                    Self::deliver(protocol, cx.node, message, cx);
                 }
             }
-            Input::Timer { id } => protocol.timer(id, cx),
+            Input::Timer { id } => {
+                cx.timer_ids.fired(id);
+                protocol.timer(id, cx);
+            }
             Input::Control(_) if let Some(release) = QueueRelease::of(&input) => {
                 if cx.queues.release(release) {
                     protocol.input(Input::Writable { peer: release.peer }, cx);
@@ -262,6 +349,22 @@ impl<P: TypedProcess> Typed<P> {
             }
             input => protocol.input(input, cx),
         }
+    }
+
+    fn deliver(
+        protocol: &mut P,
+        from: NodeId,
+        decoded: Result<P::Message, DecodeFailure>,
+        cx: &mut Context<'_, P>,
+    ) {
+        match decoded {
+            Ok(message) => protocol.receive(from, message, cx),
+            Err(failure) => Self::report(from, &failure, cx.out),
+        }
+    }
+
+    fn text(message: &P::Message) -> String {
+        P::describe_message(message).unwrap_or_else(|| format!("{message:?}"))
     }
 
     #[cold]
@@ -278,6 +381,9 @@ impl<P: TypedProcess> Process for Typed<P> {
             (self.node, self.random) = (start.node, Random::new(&start.entropy));
             self.queues.frame_limit = start.frame_limit as usize;
         }
+        if self.messaging.is_ordered {
+            return self.ordered_turn(now, input, out);
+        }
         let empties_queues = matches!(input, Input::EndOfBurst) && !self.has_transport;
         self.enter(now, out, |protocol, cx| Self::dispatch(protocol, input, cx));
         if empties_queues {
@@ -290,9 +396,9 @@ impl<P: TypedProcess> Process for Typed<P> {
     }
 
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        match Self::decode(frame) {
-            Ok(message) => Some(format!("{message:?}")),
-            Err(_) => self.protocol.describe_embedded(kind, frame),
-        }
+        let text = |bytes: &[u8]| Self::decode(bytes).ok().as_ref().map(Self::text);
+        text(frame)
+            .or_else(|| LinkFrame::decode(frame)?.describe(text))
+            .or_else(|| self.protocol.describe_embedded(kind, frame))
     }
 }

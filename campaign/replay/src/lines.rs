@@ -1,10 +1,10 @@
 //! A recorded turn in readable form. Its input and outputs are converted to the events of a trace, whose printer formats
 //! them. What a recording contains beyond those events follows after a comma.
 
-use seedfast_boundary::__private::one_line;
+use seedfast_boundary::__private::{LIBRARY_LINE, one_line};
 use seedfast_boundary::{
-    Completion, Durability, Duration, Input, Instant, NodeId, OperationId, Output, Process, Range, Start,
-    Step,
+    Completion, Durability, Duration, Input, Instant, NodeId, ObservationKind, OperationId, Output, Process,
+    Range, Start, Step,
 };
 use seedfast_campaign::__private::matches_words;
 use seedfast_runtime::recording::ReplayedTurn;
@@ -38,6 +38,10 @@ impl TurnFormatter {
         let event = |what| Event { index: 0, offset: 0, at, who, incarnation: self.incarnation, what };
         let input = event(EventKind::Turn { local: turn.now, reason: cause(&turn.input) });
         let mut lines = vec![(format!("{input}{}", input_details(&turn.input, process)), input)];
+        for (_, line) in writes.iter().filter(|(op, _)| *op == LIBRARY_LINE) {
+            let event = event(EventKind::Observe { kind: ObservationKind::LOG.0, bytes: line.as_bytes() });
+            lines.push((event.to_string(), event));
+        }
         for output in &turn.outputs {
             let (event, description) = (event(self.effect(output)), description(output, process, writes));
             let line = format!("{}{}", event.described(description.as_deref()), output_details(output));

@@ -3,6 +3,7 @@
 use seedfast_boundary::__private::{described_writes, with_bounded_responses};
 use seedfast_boundary::{ClusterId, Input, NodeId, Now, OperationId, Outbox, Process};
 use seedfast_runtime::recording::__private::ProtocolHeader;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The recordings that a program can replay.
 pub trait RecordingFormat: Send + Sync {
@@ -93,7 +94,10 @@ impl Process for ObservedProcess {
             return turn(out);
         }
         self.out.outputs_mut().clear();
-        self.writes = described_writes(&mut self.out, turn);
+        let mut result = Ok(());
+        self.writes =
+            described_writes(&mut self.out, |out| result = catch_unwind(AssertUnwindSafe(|| turn(out))));
+        result.unwrap_or_else(|panic| resume_unwind(panic));
         out.outputs_mut().extend_from_slice(self.out.outputs());
     }
 }

@@ -265,6 +265,7 @@ impl RunAccount<'_> {
             PlanKey::FullStack => Some("the nodes run in the real loop and transport".to_owned()),
             PlanKey::DeployedSettings => Some("the settings have their deployed values".to_owned()),
             PlanKey::GraceMillis => None,
+            PlanKey::LinkTimeoutMillis => Some("a short outage breaks an ordered link".to_owned()),
             PlanKey::MessageLimit => Some("messages have a small limit".to_owned()),
             _ if !is_needed => None,
             PlanKey::LargeSectors => Some("the disks have sectors of 4 KiB".to_owned()),

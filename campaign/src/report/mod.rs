@@ -123,6 +123,9 @@ fn how_to_replay(scenario: &str, seed: u64, paint: Paint, again: ReplayHint<'_>)
 fn suspects(origin: Option<Origin>) -> String {
     const USUAL: &str =
         "thread_rng, the order of a HashMap, Instant::now, an address, a static, the environment";
+    const SEEDED: &str = "  for a library in a `Protocol`, enable the feature `seeded-std` of seedfast-protocol: on Linux, \
+        rand, getrandom,\n  HashMap, Instant and SystemTime then follow the seed; it cannot cover statics, addresses, \
+        threads and files,\n  and thus not fastrand, ahash or hashbrown's default hasher (docs/protocols/libraries.md)\n";
     let (what, remedy) = match origin {
         Some(Origin::Process) => (
             "something in the process uses randomness, a clock or state of its own",
@@ -141,7 +144,7 @@ fn suspects(origin: Option<Origin>) -> String {
             "use the entropy of `Start`, or draw random numbers from the seed",
         ),
     };
-    format!("  {what};\n  common causes: {USUAL};\n  {remedy}\n")
+    format!("  {what};\n  common causes: {USUAL};\n  {remedy}\n{SEEDED}")
 }
 
 /// Formats the first event that differs, with both versions of it and the event before it.

@@ -3,7 +3,7 @@
 use crate::base::panics::quietly;
 use crate::base::text::clipped;
 use crate::run::execute;
-use seedfast_boundary::__private::one_line;
+use seedfast_boundary::__private::{LIBRARY_LINE, one_line};
 use seedfast_boundary::{Kind, NodeId, OperationId, Process};
 use seedfast_sim::__private::{DescribedWrite, RunPlan};
 use seedfast_sim::Scenario;
@@ -19,6 +19,7 @@ pub(crate) struct Descriptions {
     processes: Vec<Box<dyn Process>>,
     /// By the index of the turn that submitted them.
     writes: HashMap<(u64, OperationId), String>,
+    library_lines: HashMap<u64, Vec<String>>,
 }
 
 impl Descriptions {
@@ -35,7 +36,7 @@ impl Descriptions {
 
     /// Uses the descriptions of one process for each node.
     pub(crate) fn of_processes(processes: Vec<Box<dyn Process>>) -> Self {
-        Descriptions { processes, writes: HashMap::new() }
+        Descriptions { processes, ..Self::default() }
     }
 
     /// Describes nothing, so that all is printed as bytes.
@@ -45,8 +46,12 @@ impl Descriptions {
 
     /// Adds the writes that the processes described during the run.
     pub(crate) fn with_writes(mut self, writes: Vec<DescribedWrite>) -> Self {
-        self.writes
-            .extend(writes.into_iter().map(|(turn, op, text)| ((turn, op), clipped(&text, MAX_VALUE_WIDTH))));
+        for (turn, op, text) in writes {
+            match op {
+                LIBRARY_LINE => self.library_lines.entry(turn).or_default().push(one_line(&text)),
+                _ => _ = self.writes.insert((turn, op), clipped(&text, MAX_VALUE_WIDTH)),
+            }
+        }
         self
     }
 
@@ -74,6 +79,11 @@ impl Descriptions {
     pub(crate) fn of_response(&self, server: Actor, bytes: &[u8]) -> Option<String> {
         let text = self.first(server, |process| process.describe_response(bytes))?;
         Some(clipped(&text, MAX_VALUE_WIDTH))
+    }
+
+    /// Returns what a turn has passed to `tracing` and `log`.
+    pub(crate) fn library_lines(&self, turn: u64) -> &[String] {
+        self.library_lines.get(&turn).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn of_write(&self, turn: u64, op: OperationId) -> Option<&str> {

@@ -76,7 +76,7 @@ pub fn matches_words(what: &EventKind<'_>, line: &str, words: &[String]) -> bool
 /// Formats events one after the other. It stores frames, because the record of a receipt contains only the message's
 /// id.
 pub(crate) struct EventFormatter<'a> {
-    words: &'a Descriptions,
+    pub(crate) words: &'a Descriptions,
     /// The sender and the bytes of each message.
     payloads: HashMap<u64, (Actor, &'a [u8])>,
     pub(crate) submissions: Submissions<'a>,
@@ -117,8 +117,7 @@ impl<'a> EventFormatter<'a> {
             && let Some((invariant, what)) = str::from_utf8(bytes).ok().and_then(|text| text.split_once('\n'))
         {
             let line = format!("{NOTICE}{invariant}: {}", what.replace('\n', " "));
-            let what = EventKind::Observe { kind: ObservationKind::LOG.0, bytes: line.as_bytes() };
-            return Event { what, ..*event }.to_string();
+            return Event { what: logged_line(&line), ..*event }.to_string();
         }
         event.described(self.description(event).as_deref()).to_string()
     }
@@ -152,6 +151,10 @@ impl<'a> EventFormatter<'a> {
     }
 }
 
+fn logged_line(line: &str) -> EventKind<'_> {
+    EventKind::Observe { kind: ObservationKind::LOG.0, bytes: line.as_bytes() }
+}
+
 /// Formats a trace's hash as it is printed everywhere.
 #[doc(hidden)]
 pub fn hash(trace_hash: u128) -> String {
@@ -172,7 +175,12 @@ pub(crate) fn lines<'a>(
 ) -> impl Iterator<Item = String> {
     let mut formatter = EventFormatter::new(words);
     let mut struck = HashMap::new();
-    read(trace).filter_map(move |event| {
+    let with_library_lines = |turn: Event<'a>| {
+        let logged = |line: &'a String| Event { index: 0, what: logged_line(line), ..turn };
+        let lines: Vec<_> = words.library_lines(turn.index).iter().map(logged).collect();
+        std::iter::once(turn).chain(lines)
+    };
+    read(trace).flat_map(with_library_lines).filter_map(move |event| {
         formatter.add_event(&event);
         if let EventKind::Fault { number, target: Some(node), .. } = event.what {
             struck.insert(number, node);

@@ -1,7 +1,7 @@
 //! Runs a plan and keeps what it exports.
 
-use crate::base::panics;
 use crate::base::user_error::UserError;
+use crate::base::{interrupt, panics};
 use crate::run::rerun::Capped;
 use crate::run::{execute, executor};
 use seedfast_boundary::{Instant, NodeId};
@@ -44,7 +44,8 @@ struct ReplayTrace {
 impl TraceSink for ReplayTrace {
     fn write(&mut self, bytes: &[u8]) -> ControlFlow<()> {
         self.kept.write(bytes)?;
-        if self.ends_run && executor::is_overdue() {
+        // A scene may move its run to a thread that has no cancellation.
+        if self.ends_run && (executor::is_overdue() || interrupt::received().is_some()) {
             ControlFlow::Break(())
         } else {
             ControlFlow::Continue(())

@@ -2,6 +2,7 @@
 
 use super::record::WORLD;
 use crate::run::events::Descriptions;
+use seedfast_boundary::__private::LINK_CONTROL;
 use seedfast_sim::trace::{Actor, Event, EventKind, SendOutcome, TurnCause};
 use std::collections::HashMap;
 
@@ -36,6 +37,13 @@ pub(crate) struct ShownMessage {
     pub(crate) is_client_value: bool,
     /// The first and the last slot that the description contains.
     pub(crate) slots: Option<(u64, u64)>,
+}
+
+impl ShownMessage {
+    /// Whether it only maintains an ordered link. A segment of a stream may have several frames.
+    pub(super) fn is_link_control(&self) -> bool {
+        self.words.split(", ").all(|frame| frame.starts_with(LINK_CONTROL))
+    }
 }
 
 /// The type of a message.

@@ -283,6 +283,7 @@ impl<'a> PictureBuilder<'a> {
             text,
             detail,
             sentence,
+            library_lines: self.formatter.words.library_lines(event.index).to_vec(),
         });
     }
 }

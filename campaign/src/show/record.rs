@@ -23,6 +23,8 @@ pub(crate) struct ShownRecord {
     pub(crate) detail: Option<RecordDetail>,
     /// Its row in a story, if it submits, completes or loses a write or a sync, or receives its own node's messages.
     pub(crate) sentence: Option<String>,
+    /// What a turn has passed to `tracing` and `log`.
+    pub(crate) library_lines: Vec<String>,
 }
 
 /// What distinguishes a record from others of its type.

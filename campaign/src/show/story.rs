@@ -118,6 +118,7 @@ impl Drawing {
             }
             let row = match record.code.as_str() {
                 "client-close" | "set-timer" | "end-of-burst" => continue,
+                _ if picture.messages[copies.clone()].iter().any(ShownMessage::is_link_control) => continue,
                 _ if !copies.is_empty() => self.message_row(copies.clone()),
                 _ if record.detail == Some(RecordDetail::IdleMark) => continue,
                 "observe" => {
@@ -189,6 +190,16 @@ impl Drawing {
                 Ok(place) => rows[place] = row,
                 Err(place) => rows.insert(place, row),
             }
+        }
+        for (number, record) in picture.records.iter().enumerate() {
+            rows.extend(record.library_lines.iter().map(|line| ProtocolRow {
+                at: record.at,
+                record: Some(number),
+                who: self.lane_name(record.lane),
+                text: format!("logs: {line}"),
+                weight: if line.starts_with("TRACE") || line.starts_with("DEBUG") { 0.5 } else { 1.5 },
+                ..ProtocolRow::default()
+            }));
         }
         // The history would repeat the values of the messages, in other terms.
         let has_values = picture.messages.iter().any(|message| message.is_client_value);

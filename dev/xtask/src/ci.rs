@@ -42,7 +42,7 @@ const STEPS: &[CiStep] = &[
     ("edges", Always(edges::run)),
     ("packages and their documentation", Always(packages)),
     ("released interfaces", Always(|| task("interface"))),
-    ("tests", Always(tests)),
+    ("tests", Always(|| tests().and_then(|()| seeded_std()))),
     ("torture", Always(torture::short)),
     ("golden hashes", Always(|| task("golden"))),
     ("campaign", Always(|| campaign(Flavour::DEBUG, 1_000))),
@@ -337,6 +337,13 @@ fn tests() -> TaskResult {
     } else {
         failed(format!("`cargo test --workspace` ended with {status}"))
     }
+}
+
+/// No crate of the workspace enables this feature, because it would move the runs of all tests to threads of their own.
+fn seeded_std() -> TaskResult {
+    let selection = "--quiet --locked --workspace --features seedfast-protocol/seeded-std --test simulation --test protocol";
+    shell::run(shell::cargo().arg("clippy").args(selection.split(' ')).args(["--", "-D", "warnings"]))?;
+    shell::run(shell::cargo().arg("test").args(selection.split(' ')).arg("seeded_std"))
 }
 
 /// Returns the name and the reason if this line of `cargo test` reports a test that is ignored or left out

@@ -198,6 +198,7 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
         let belongs = [
             "runtime-real/src/sys_",
             "linux/src/job/sys_",
+            "protocol/src/simulation/host/sys_",
             "linux/kernel/src/platform/sys_",
             "linux/kernel/src/platform/function/sys_",
             "linux/kernel/src/platform/executable/sys_",
@@ -211,7 +212,7 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
     };
     none(
         lines(rust(), outside),
-        "unsafe code is allowed only in the files sys_*.rs of runtime-real and linux",
+        "unsafe code is allowed only in the files sys_*.rs of runtime-real, linux and protocol",
     );
 }
 

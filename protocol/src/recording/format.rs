@@ -1,6 +1,7 @@
 //! Creates a node as the header of its recording describes it.
 
 use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
+use crate::simulation::host::lines::with_lines;
 use seedfast_campaign::panics::quietly;
 use seedfast_replay::__private::{RecordingFormat, RecordingOrigin, ReplaySubject};
 use seedfast_runtime::recording::__private::ProtocolHeader;
@@ -44,9 +45,11 @@ impl RecordingFormat for ProtocolDefinition {
             false if nodes.contains(node) => NodeOrigin::Founder,
             false => NodeOrigin::Spare,
         };
-        let process =
-            quietly(|| self.process(&NodeConfig { origin, node, nodes, settings, has_transport: true }))
-                .map_err(|why| format!("its node cannot be created: {why}"))?;
+        let mut recorded = self.clone();
+        recorded.messaging.has_inner_kinds = release != "0.1.5";
+        let config = NodeConfig { origin, node, nodes, settings, has_transport: true };
+        let process = quietly(|| with_lines(&mut || recorded.process(&config)))
+            .map_err(|why| format!("its node cannot be created: {why}"))?;
         let origin = RecordingOrigin { cluster, node, incarnation, rows, warning: None, other_commit: None };
         Ok(ReplaySubject { process, origin })
     }

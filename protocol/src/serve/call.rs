@@ -15,6 +15,12 @@ pub(crate) fn call<S: TypedService>(
     definition: &ProtocolDefinition,
     options: &CallArgs,
 ) -> Result<(), ExitError> {
+    if !definition.has_servers() {
+        return Err(ExitError::usage(format!(
+            "`{}` has no clients, so it takes no requests",
+            definition.name
+        )));
+    }
     let request = notation::parse(&options.request).map_err(ExitError::usage)?;
     let mut client = Client::<S>::of(definition.name, servers(definition, options)?, options.cluster.clone())
         .with_timeout(options.timeout)

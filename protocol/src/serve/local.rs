@@ -78,7 +78,10 @@ fn examine(
         members::DEFAULT_PORT => String::new(),
         port => format!(" --port {port}"),
     };
-    let hint = format!("send a request with: {program} call{flag} 'REQUEST'");
+    let hint = match definition.has_servers() {
+        true => format!("send a request with: {program} call{flag} 'REQUEST'"),
+        false => "the nodes have no clients; --log debug shows what they log".to_owned(),
+    };
     Ok(LocalLayout { cluster, is_new: existing.is_none(), hint })
 }
 

@@ -3,7 +3,6 @@
 use super::figures::TurnFigures;
 use super::health::ServerHealth;
 use super::shapes::PeerDifferences;
-use crate::types::ADVICE;
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
 use seedfast_node::__private::listeners::LoggedRefusals;
 use seedfast_node::__private::security::SecureRuntime;
@@ -82,7 +81,7 @@ pub(super) async fn run(
         if let Some(why) = refusals.next(&counts, now, |_| true) {
             let why = match why {
                 Refused::Incompatible(peer) => {
-                    format!("node {} has other types ({}): {ADVICE}", peer.0, differences.borrow()[&peer])
+                    format!("node {} {}", peer.0, differences.borrow()[&peer])
                 }
                 why => explain(why, if_lost),
             };

@@ -94,7 +94,7 @@ impl ServedNode {
         };
         let identification = directory::identification(data, identity.journal())?;
         let mut endpoint = server.open_ports(identity.cluster, me, &cluster.replicas, identification).await?;
-        let differences = shapes::check_peers(&mut endpoint, (definition.peer_shapes)());
+        let differences = shapes::check_peers(&mut endpoint, definition);
         let front_end = ClientFrontEnd::new(options.client_timeout.into());
         let roster = known.attach(&secure, &endpoint, &front_end);
         let (mesh, if_lost) = (endpoint.watch(), if_lost(definition));

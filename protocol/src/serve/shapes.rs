@@ -3,6 +3,7 @@
 //! The file `types` of a data directory has the shapes of what its log stores (`protocol/tests/fixtures/types-1`). Peers
 //! begin each connection with the shape of their messages, which a node of 0.1.5 discards as a damaged message.
 
+use crate::definition::ProtocolDefinition;
 use crate::types::ADVICE;
 use seedfast_boundary::NodeId;
 use seedfast_node::__private::identity::{IdentityFormat, UnusableIdentity, with_checksum};
@@ -21,7 +22,10 @@ pub(super) const FILE: &str = "types";
 const FORMAT: IdentityFormat = IdentityFormat { title: "seedfast types", owner: "this program", newest: 1 };
 const ANNOUNCEMENT: &str = "# seedfast types, format 1\n";
 
-/// The difference for which each peer was last refused.
+/// The line of an announcement that declares ordered links.
+const ORDERED: &str = "# ordered links, format 1\n";
+
+/// Why each peer was last refused, as a sentence without its subject.
 pub(super) type PeerDifferences = Rc<RefCell<BTreeMap<NodeId, String>>>;
 
 /// Logs, at most once in a process, that a change of some type would go undetected.
@@ -35,12 +39,22 @@ pub(super) fn warn_if_untraceable(shapes: &TypeShapes) {
 }
 
 /// Makes the transport exchange the shapes of messages, and refuse incompatible peers.
-pub(super) fn check_peers(mesh: &mut Mesh<SecureRuntime>, shapes: TypeShapes) -> PeerDifferences {
+pub(super) fn check_peers(
+    mesh: &mut Mesh<SecureRuntime>,
+    definition: &ProtocolDefinition,
+) -> PeerDifferences {
+    let (shapes, is_ordered) = ((definition.peer_shapes)(), definition.messaging.is_ordered);
     warn_if_untraceable(&shapes);
-    mesh.announce(&format!("{ANNOUNCEMENT}{shapes}"));
+    mesh.announce(&format!("{ANNOUNCEMENT}{}{shapes}", if is_ordered { ORDERED } else { "" }));
     let differences = PeerDifferences::default();
     let (refused, has_noticed) = (differences.clone(), Cell::new(false));
     let check = move |peer: NodeId, text: Option<&str>| {
+        if text.is_some_and(|text| text.contains(ORDERED)) != is_ordered {
+            let verb = if is_ordered { "lacks" } else { "has" };
+            let why = format!("{verb} `ordered_links`, unlike this node: run builds that agree on all nodes");
+            refused.borrow_mut().insert(peer, why);
+            return false;
+        }
         let Some(text) = text else {
             if !has_noticed.replace(true) {
                 info!(peer = peer.0, "a peer was built with Seedfast 0.1.5, so its types cannot be checked");
@@ -48,7 +62,11 @@ pub(super) fn check_peers(mesh: &mut Mesh<SecureRuntime>, shapes: TypeShapes) ->
             return true;
         };
         let compared = text.parse().and_then(|theirs| shapes.compare(&theirs));
-        compared.map_err(|difference| refused.borrow_mut().insert(peer, difference)).is_ok()
+        compared
+            .map_err(|difference| {
+                refused.borrow_mut().insert(peer, format!("has other types ({difference}): {ADVICE}"))
+            })
+            .is_ok()
     };
     check_announcements(mesh, Box::new(check));
     differences

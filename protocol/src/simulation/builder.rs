@@ -20,10 +20,14 @@ impl<S: TypedService> Protocol<S> {
     /// [make progress](Self::recovers_within).
     ///
     /// # Panics
-    /// If `count` is 0, or the protocol already has clients.
+    /// If `count` is 0, no node serves clients, or the protocol already has clients.
     #[track_caller]
     pub fn clients(mut self, count: u8, workload: ClientWorkload<S::Request, S::Response>) -> Self {
         assert!(count > 0, "the workload has 0 clients: give it at least 1");
+        assert!(
+            self.definition.has_servers(),
+            "no node serves clients: create the protocol with `Protocol::new`"
+        );
         assert!(
             self.simulation.clients.is_none(),
             "the protocol already has clients: run another workload as a scenario of its own, with `also`"

@@ -1,7 +1,8 @@
 //! Judges of the typed state of the nodes.
 
 use super::ClusterState;
-use seedfast_boundary::{Instant, NodeId, PeerSet};
+use super::host::LibraryHost;
+use seedfast_boundary::{Instant, NodeId, Now, PeerSet};
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_typed::{TypedProcess, decode};
@@ -37,6 +38,7 @@ pub struct ObservedEvent<'a> {
     /// The node that reported it.
     pub node: NodeId,
     pub(super) bytes: &'a [u8],
+    pub(super) host: &'a LibraryHost,
     pub(super) impaired: PeerSet,
     pub(super) members: PeerSet,
     pub(super) was_read: &'a Cell<bool>,
@@ -51,6 +53,12 @@ impl ObservedEvent<'_> {
     /// Returns the [members](ClusterState::members) at the time of the event.
     pub fn members(&self) -> PeerSet {
         self.members
+    }
+
+    /// Returns the [clocks](ClusterState::clock) of a node at the time of the event.
+    #[track_caller]
+    pub fn clock(&self, node: NodeId) -> Now {
+        self.host.clock(node)
     }
 
     /// Returns the value.

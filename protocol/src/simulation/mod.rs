@@ -6,8 +6,10 @@ mod clients;
 mod costs;
 mod failover;
 mod full_stack;
+pub(crate) mod host;
 mod judges;
 mod members;
+mod messaging;
 mod monitoring;
 mod nodes;
 mod operator;
@@ -40,7 +42,7 @@ use seedfast_harness::__private::{FaultAssumptions, ProcessSpec};
 use seedfast_harness::sampler::generic::bound_delays;
 use seedfast_harness::sampler::{Draw, SECOND};
 use seedfast_sim::{Nanos, Probe, Scenario, Schedule};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 type SeededEdit = Arc<dyn Fn(&mut Schedule, &mut Draw) + Send + Sync>;
 
@@ -62,6 +64,8 @@ pub(crate) struct SimulationSpec {
     assumptions: FaultAssumptions,
     recovering: Vec<RecoveringNodes>,
     pilot: PilotCache,
+    /// Whether the first byte of a message is not its kind, once a plan has needed that.
+    hides_kinds: OnceLock<bool>,
     pins: settings::PinnedSettings,
     full_stack_percent: Option<u64>,
     smallest_message_limit: Option<u32>,
@@ -94,6 +98,7 @@ impl SimulationSpec {
             assumptions: FaultAssumptions::default(),
             recovering: Vec::new(),
             pilot: PilotCache::default(),
+            hides_kinds: OnceLock::new(),
             pins: settings::PinnedSettings::default(),
             full_stack_percent: None,
             smallest_message_limit: None,

@@ -2,6 +2,7 @@
 
 use super::ObservedEvent;
 use super::full_stack::InnerTurns;
+use super::host::LibraryHost;
 use super::judges::RunningJudge;
 use super::members::DecidedMembers;
 use super::sizes::SizeMeter;
@@ -9,7 +10,7 @@ use crate::definition::InspectableProcess;
 use crate::log::DamageFilter;
 use crate::stack::book::AddressBook;
 use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, ObservationKind, Output, PeerSet};
+use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, Now, ObservationKind, Output, PeerSet};
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::Damage;
 use seedfast_typed::TypedProcess;
@@ -90,7 +91,8 @@ pub(super) struct NodeSlot {
 /// The nodes of a run, and the judges of their state.
 #[derive(Default)]
 pub(super) struct RunningNodes {
-    slots: Vec<NodeSlot>,
+    pub(super) slots: Vec<NodeSlot>,
+    pub(super) host: Rc<LibraryHost>,
     pub(super) decided: RefCell<DecidedMembers>,
     pub(super) judges: RefCell<Vec<RunningJudge>>,
     pub(super) arrivals: RequestArrivals,
@@ -110,6 +112,7 @@ impl RunningNodes {
         geometry: &Geometry,
         judges: Vec<RunningJudge>,
         message_limit: Option<u32>,
+        host: Rc<LibraryHost>,
     ) -> Self {
         let slot = |_| {
             let damage_filter = DamageFilter::new(geometry);
@@ -129,6 +132,7 @@ impl RunningNodes {
             decided: decided.into(),
             judges: judges.into(),
             message_limit,
+            host,
             ..Self::default()
         }
     }
@@ -202,6 +206,7 @@ impl RunningNodes {
         let mut state = ClusterState {
             first: Default::default(),
             rest: Vec::new(),
+            host: &self.host,
             impaired: self.impaired.get(),
             members: self.members(),
             was_read: Cell::new(false),
@@ -229,6 +234,7 @@ impl RunningNodes {
             at,
             node,
             bytes,
+            host: &self.host,
             impaired: self.impaired.get(),
             members: self.members(),
             was_read,
@@ -293,6 +299,7 @@ pub struct ClusterState<'a> {
     /// The nodes with the lowest ids, which need no allocation. A `SmallVec` would make the lifetime invariant.
     first: [Option<(NodeId, BorrowedProcess<'a>)>; 5],
     rest: Vec<(NodeId, BorrowedProcess<'a>)>,
+    host: &'a LibraryHost,
     impaired: PeerSet,
     members: PeerSet,
     /// Whether a judge has found a node of the type that it asked for.
@@ -314,6 +321,15 @@ impl ClusterState<'_> {
             self.was_read.set(true);
             Some((*node, state))
         })
+    }
+
+    /// Returns what `cx.now` of a node would be at this moment, also between its turns. A lease is valid by this clock.
+    ///
+    /// # Panics
+    /// If the run has no such node.
+    #[track_caller]
+    pub fn clock(&self, node: NodeId) -> Now {
+        self.host.clock(node)
     }
 
     /// Whether a node has a lasting fault that the protocol [tolerates](crate::Protocol::tolerates), so that it need not

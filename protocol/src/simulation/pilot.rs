@@ -9,7 +9,7 @@ use seedfast_boundary::Instant;
 use seedfast_campaign::__private::within_watchdog;
 use seedfast_harness::__private::TimerProfile;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_harness::sampler::{SECOND, environment};
+use seedfast_harness::sampler::{MILLI, SECOND, environment};
 use seedfast_sim::__private::{PlanRun, TimedFault, run_plan};
 use seedfast_sim::trace::{TraceReader, TraceSink};
 use seedfast_sim::{Fault, Nanos, Network, Scenario, Target, Turns, World};
@@ -54,8 +54,11 @@ impl<S> Protocol<S> {
             let copy: Protocol<()> = self.retyped();
             // Any command may draw a plan. If a turn never returns, the run of the seed reports that.
             let trace = within_watchdog(move || copy.pilot_trace(isolated_at)).unwrap_or_default();
-            let mut events = TraceReader::new(&trace).into_iter().flatten().map_while(Result::ok);
-            TimerProfile::of_trace(&mut events, isolated_at)
+            let events = TraceReader::new(&trace).into_iter().flatten().map_while(Result::ok);
+            TimerProfile::of_trace(
+                &mut events.filter_map(|event| self.without_link_timer(event)),
+                isolated_at,
+            )
         })
     }
 
@@ -65,6 +68,8 @@ impl<S> Protocol<S> {
         let nodes = self.usual_size();
 
         let mut plan = self.unedited_plan(nodes, None, 0);
+        // A broken link would discard the messages that show what a timer does.
+        self.set_link_timeout(&mut plan, END / MILLI);
         let isolate = |node| Fault::Isolate { target: Target::Node(node), clients_too: false, lasts: END };
         let schedule = plan.schedule_mut();
         schedule.faults =

@@ -3,8 +3,10 @@
 use super::clients::ClientsSetup;
 use super::costs::CostJudge;
 use super::full_stack::ClientLinks;
+use super::host::LibraryHost;
 use super::judges::RunningJudge;
 use super::members::DecidedMembers;
+use super::messaging::{SHORTEST_LINK_TIMEOUT, faulty_link_timeout};
 use super::nodes::RunningNodes;
 use super::phases::{PINNED, RunPhases};
 use super::scene::ProtocolScene;
@@ -70,6 +72,7 @@ impl<S> Protocol<S> {
         if spares.is_some() {
             plan.set(PlanKey::Founders, nodes.into());
         }
+        self.set_kinds(&mut plan);
         let mut draw = draws.of("devices");
         plan.set(PlanKey::LogCheckpointInterval, draw.one_of(&CHECKPOINT_INTERVALS));
         if spec.media.is_none() {
@@ -154,6 +157,7 @@ impl<S> Scenario for Protocol<S> {
 
         self.draw_limits(&mut plan, &draws);
         self.draw_full_stack(&mut plan, &draws);
+        self.draw_link_timeout(&mut plan, &draws);
         // Other judges than those of lines extend a run until they are satisfied.
         if !spec.processes.judges.is_empty() {
             plan.schedule_mut().end += RunPhases::of(spec, &plan).grace;
@@ -166,6 +170,7 @@ impl<S> Scenario for Protocol<S> {
         let mut plan = self.unedited_plan(self.usual_size(), None, seed);
         self.edit_plan(&mut plan, seed);
         plan.schedule_mut().turns = Turns::default();
+        self.set_link_timeout(&mut plan, SHORTEST_LINK_TIMEOUT);
         if let Some(drawn) = plan.get(&PlanKey::OperationsDrawn) {
             plan.set(PlanKey::OperationsDrawn, drawn.min(EXPLORED_OPERATIONS));
         }
@@ -177,6 +182,17 @@ impl<S> Scenario for Protocol<S> {
     }
 
     fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
+        LibraryHost::around(seed, |host| self.hosted_scene(plan, seed, host))
+    }
+}
+
+impl<S> Protocol<S> {
+    fn hosted_scene(
+        &self,
+        plan: &RunPlan,
+        seed: u64,
+        host: Rc<LibraryHost>,
+    ) -> Result<Box<dyn Scene>, String> {
         let spec = &self.simulation;
         let all = plan.schedule().nodes;
         let founders = plan.get(&PlanKey::Founders).map_or(all, |founders| founders.min(all.into()) as u8);
@@ -201,6 +217,7 @@ impl<S> Scenario for Protocol<S> {
             &self.simulated_geometry(plan),
             judges,
             self.message_limit(plan),
+            host,
         ));
         running.inner.borrow_mut().max_message_delay =
             spec.max_message_delays.iter().copied().min().map(super::nanos);
@@ -227,7 +244,9 @@ impl<S> Scenario for Protocol<S> {
         Ok(Box::new(ProtocolScene {
             observer,
             has_line_judges: !spec.processes.judges.is_empty(),
-            definition: self.definition.clone(),
+            has_own_judge: spec.has_own_judge,
+            definition: self.planned_definition(plan)?,
+            faulty_link_timeout: faulty_link_timeout(plan),
             config: NodeConfig {
                 origin: NodeOrigin::Founder,
                 node: NodeId(0),

@@ -4,6 +4,7 @@ use super::assumptions::RecoveringNodes;
 use super::clients::SimulatedClients;
 use super::costs::CostJudge;
 use super::full_stack::{ClientLinks, StackNode};
+use super::messaging::change_link_timeout;
 use super::nodes::{RunningNodes, TYPED_EVENT};
 use super::operator::OperatedCluster;
 use super::watched::WatchedProcess;
@@ -11,12 +12,15 @@ use crate::definition::ProtocolDefinition;
 use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
-use seedfast_sim::__private::{FailureRecord, NodeTraffic, OperatorWork, RunFault, StormThreshold};
+use seedfast_sim::__private::{
+    FailureRecord, NodeTraffic, OperatorWork, ProcessHost, RunFault, StormThreshold,
+};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, Formatted, Nanos, Progress, Scene, Seen, Violation,
 };
+use seedfast_typed::__private::LINK_TIMEOUT;
 use std::rc::Rc;
 
 /// The step by which a run is extended while its clients or its judges are not done.
@@ -25,7 +29,10 @@ const EXTENSION: Duration = Duration::from_millis(100);
 pub(super) struct ProtocolScene {
     pub(super) observer: ProcessObserver,
     pub(super) has_line_judges: bool,
+    /// Whether a judge could read the clocks of the nodes.
+    pub(super) has_own_judge: bool,
     pub(super) definition: ProtocolDefinition,
+    pub(super) faulty_link_timeout: Duration,
     pub(super) config: NodeConfig,
     /// The devices of each node.
     pub(super) devices: Vec<Formatted>,
@@ -193,6 +200,7 @@ impl Scene for ProtocolScene {
             (_, Some(clients)) => clients.turn(client.0.into(), now.as_nanos(), input, out),
             _ => Ok(()),
         };
+        self.running.host.begin_client_turn(now);
         let verdict = match self.links.get_mut(usize::from(client.0)) {
             Some(links) => links.turn(&mut turn, now, input, out),
             None => turn(input, out),
@@ -217,11 +225,16 @@ impl Scene for ProtocolScene {
     }
 
     fn needs_time_of_turns(&self) -> bool {
-        self.is_full_stack()
+        self.is_full_stack() || self.has_own_judge
     }
 
     fn before_turn(&mut self, at: Instant) {
         self.running.inner.borrow_mut().now = at;
+        self.running.host.now.set(at);
+    }
+
+    fn process_host(&self) -> Option<Rc<dyn ProcessHost>> {
+        Some(self.running.host.clone())
     }
 
     fn checks_every_turn(&self) -> bool {
@@ -249,6 +262,11 @@ impl Scene for ProtocolScene {
     }
 
     fn tolerates(&mut self, fault: &RunFault) -> bool {
+        let is_fault =
+            !matches!(fault.effect(), Some(StrikeEffect::Operator(_) | StrikeEffect::Quiet { .. }));
+        if is_fault && self.healed.is_none() {
+            change_link_timeout(&mut self.definition, &self.running, self.faulty_link_timeout);
+        }
         let all = self.all_nodes();
         let down = || {
             let state = self.running.state();
@@ -294,6 +312,7 @@ impl Scene for ProtocolScene {
 
     fn healed(&mut self, at: Instant) {
         self.healed = Some(at);
+        change_link_timeout(&mut self.definition, &self.running, LINK_TIMEOUT);
         self.observer.healed(at);
         self.running.healed();
         if let Some(cluster) = &mut self.operated {

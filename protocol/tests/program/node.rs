@@ -4,13 +4,23 @@
 mod application;
 mod beacon;
 mod club;
+#[cfg(feature = "seeded-std")]
+mod gambler;
 mod ledger;
+mod streamer;
 mod surveyor;
 mod tally;
 
 use ledger::{Extended, First, Swapped, ledger};
 use seedfast_protocol::prelude::*;
 use tally::Tally;
+
+/// A binary has no development dependencies, so it reaches `getrandom` through the standard library.
+#[cfg(feature = "seeded-std")]
+#[expect(clippy::disallowed_types, reason = "the gambler needs the randomness of the machine")]
+fn entropy() -> [u64; 2] {
+    [0, 1].map(|number| std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), number))
+}
 
 fn main() -> ExitCode {
     let name = std::env::var("PROTOCOL_NAME").map_or("tally", |name| name.leak());
@@ -26,6 +36,10 @@ fn main() -> ExitCode {
         "recovering" => club::club().recovers_lost_data().main(),
         "swapped" => ledger::<Swapped>().main(),
         "extended" => ledger::<Extended>().main(),
+        "ordered" => streamer::Streamer::protocol(name, 10).ordered_links().main(),
+        "unordered" => streamer::Streamer::protocol(name, 0).main(),
+        #[cfg(feature = "seeded-std")]
+        "gambler" => Protocol::new(name, 3, gambler::Gambler::new).main(),
         "surveyor" => Protocol::new(name, 3, |_| surveyor::Surveyor::default()).main(),
         _ => Protocol::new(name, 2, Tally::new).nodes(1, Tally::new).setting("factor", 1, 1..=3).main(),
     }

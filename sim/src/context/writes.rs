@@ -3,6 +3,7 @@
 use super::WorldContext;
 use seedfast_boundary::__private::described_writes;
 use seedfast_boundary::{Input, Now, OperationId, Outbox, Process};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The index of a turn's event in the trace, an operation that the turn has submitted, and its description.
 pub type DescribedWrite = (u64, OperationId, String);
@@ -27,8 +28,13 @@ impl WorldContext {
     #[cold]
     fn run_described_turn(&mut self, process: &mut dyn Process, now: Now, input: Input, halt_on_panic: bool) {
         let event = self.trace.records();
-        let described = described_writes(&mut self.out, |out| turn(process, now, input, halt_on_panic, out));
+        // A turn that panics keeps its descriptions too.
+        let mut result = Ok(());
+        let described = described_writes(&mut self.out, |out| {
+            result = catch_unwind(AssertUnwindSafe(|| turn(process, now, input, halt_on_panic, out)));
+        });
         self.writes.get_or_insert_default().extend(described.into_iter().map(|(op, text)| (event, op, text)));
+        result.unwrap_or_else(|panic| resume_unwind(panic));
         if let (Some(states), Some(node)) = (&mut self.states, self.status.running()) {
             states.add_turn(event, node, process);
         }

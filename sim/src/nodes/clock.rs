@@ -31,6 +31,8 @@ pub(crate) struct LocalClock {
     stepped: i64,
     /// The least and the greatest value that `stepped` has had, counting 0.
     extremes: (i64, i64),
+    /// Whether the scene has a copy of the clocks as they are now.
+    pub(super) is_copied: bool,
 }
 
 fn rate_of(drift: i64) -> u64 {
@@ -54,6 +56,7 @@ impl LocalClock {
             wall: WALL_EPOCH.wrapping_add(clock.wall_offset).wrapping_sub(clock.monotonic_offset as i64),
             stepped: clock.wall_offset,
             extremes: (clock.wall_offset.min(0), clock.wall_offset.max(0)),
+            is_copied: false,
         }
     }
 
@@ -99,6 +102,7 @@ impl LocalClock {
     fn new_piece(&mut self, now: u64) {
         self.reading = self.monotonic(now);
         self.since = now;
+        self.is_copied = false;
     }
 
     /// Makes both clocks run `drift` parts per billion faster than true time from now on.
@@ -124,6 +128,7 @@ impl LocalClock {
     /// Makes the wall clock jump.
     pub(crate) fn step(&mut self, by: i64) {
         self.wall = self.wall.wrapping_add(by);
+        self.is_copied = false;
         self.stepped = self.stepped.wrapping_add(by);
         self.extremes = (self.extremes.0.min(self.stepped), self.extremes.1.max(self.stepped));
     }

@@ -71,6 +71,10 @@ keys! {
         MessageLimit "seedfast-message-limit",
         /// 1 if their devices are the smallest that the protocol has declared.
         SmallDevice "seedfast-small-device",
+        /// Present if the kind of a message is the first enum in it. It is 0, so that shrinking keeps it.
+        InnerKinds "seedfast-inner-kinds",
+        /// The timeout of ordered links during the faults; 0 for the real one.
+        LinkTimeoutMillis "seedfast-link-timeout-millis",
         /// The number of operations that the clients of a protocol draw.
         OperationsDrawn "operations-drawn",
         /// The number of those that they run, counted from the last.

@@ -3,6 +3,7 @@
 use super::World;
 use crate::context::QueuedEvent;
 use crate::draw::{Branch, SeedKeys};
+use crate::host::hosted;
 use crate::outcome::Outcome;
 use crate::plan::{RunPlan, RunSchedule};
 use crate::scene::{Scene, Violation};
@@ -138,7 +139,7 @@ impl World {
         trace: &mut dyn TraceSink,
     ) -> RunOutput {
         let (mut is_cut, mut held_until_end) = (false, false);
-        let ran = crate::panics::catch(|| {
+        let run = |scene: &mut dyn Scene| {
             begin(self, seed, schedule, scene);
             if let Some(branch) =
                 branch.filter(|branch| until.is_none_or(|until| branch.after < until.as_nanos()))
@@ -148,15 +149,15 @@ impl World {
             }
             match until {
                 Some(at) => self.run_until(at, scene, trace),
-                None => while self.step(scene, trace) {},
+                None => while self.step_here(scene, trace) {},
             }
             is_cut = until.is_some() && !self.has_ended();
             if !is_cut {
                 held_until_end = self.broken().is_none();
                 self.judge(scene);
             }
-        });
-        if let Err(panic) = ran {
+        };
+        if let Err(panic) = crate::panics::catch(|| hosted(scene, run)) {
             self.cx.panicked(*panic);
         }
         let outcome = self.stop(scene, trace);

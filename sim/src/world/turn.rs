@@ -9,6 +9,7 @@
 
 use super::{CLUSTER, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
 use crate::class::EventClass;
+use crate::host::ProcessCreation;
 use crate::nodes::{NextTurn, Node};
 use crate::scene::{Scene, Violation};
 use crate::trace::encode::Carried;
@@ -23,7 +24,17 @@ impl World {
             return;
         }
         self.cx.status.attribute_panics(Some(id.0));
-        let process = scene.process(id);
+        let process = match scene.process_host() {
+            Some(host) => {
+                let creation = ProcessCreation {
+                    now: self.nodes.read_clocks(n, self.cx.now()),
+                    entropy: self.cx.keys.entropy(id.0, self.nodes[n].incarnation() + 1),
+                    is_described: self.cx.writes.is_some(),
+                };
+                host.create(creation, &mut || scene.process(id))
+            }
+            None => scene.process(id),
+        };
         self.cx.status.attribute_panics(None);
         let incarnation = self.nodes[n].begin_incarnation(process);
         let start = Start {
@@ -122,9 +133,7 @@ impl World {
         if !self.cx.timeline.admit_turn() {
             return self.livelock(n);
         }
-        if self.rules.needs_time_of_turns {
-            scene.before_turn(self.cx.instant());
-        }
+        self.show_time(scene);
         let node = &mut self.nodes[n];
         if let Input::Completed { op, .. } = input
             && node.is_up()
@@ -139,6 +148,13 @@ impl World {
         }
         if self.rules.checks_every_turn {
             self.check_turn(n, scene);
+        }
+    }
+
+    #[inline(always)]
+    pub(super) fn show_time(&mut self, scene: &mut dyn Scene) {
+        if self.rules.needs_time_of_turns {
+            self.nodes.show_time(self.cx.instant(), scene);
         }
     }
 
@@ -171,6 +187,7 @@ impl World {
         if !self.nodes[n].end_slow_turn(incarnation, &mut self.cx) {
             return;
         }
+        self.show_time(scene);
         self.execute_outputs(n, scene);
         if self.rules.checks_every_turn {
             self.check_turn(n, scene);

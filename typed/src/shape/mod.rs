@@ -76,6 +76,19 @@ impl TypeShapes {
         self.0.extend(other.0.into_iter().map(|root| ShapePart { name: root.name + suffix, ..root }));
     }
 
+    /// Whether the first byte of a value is no kind, because it belongs to a field, or to what surrounds an enum.
+    pub fn hides_its_kind(&self) -> bool {
+        fn may_have_enum(part: &ShapePart) -> bool {
+            matches!(part.kind, ShapeKind::Enum | ShapeKind::Untraceable)
+                || part.parts.iter().any(may_have_enum)
+        }
+        self.0.iter().any(|root| match root.kind {
+            ShapeKind::Enum => false,
+            ShapeKind::Struct => !root.parts.is_empty(),
+            _ => may_have_enum(root),
+        })
+    }
+
     /// Returns the place of the first part whose shape is unknown.
     pub fn untraceable(&self) -> Option<String> {
         fn find(part: &ShapePart, parent: &str) -> Option<String> {

@@ -149,6 +149,7 @@ impl Process for StackNode {
             let mut random = Random::new(&start.entropy);
             let uptime = random.below(MAX_UPTIME);
             self.origins = (now.monotonic.as_nanos(), if random.below(2) == 0 { 0 } else { uptime });
+            self.protocol.nodes.host.set_origins(start.node, self.origins);
             *self.descriptions.borrow_mut() = is_describing(out).then(VecDeque::new);
         }
         let (outer, inner) = self.origins;

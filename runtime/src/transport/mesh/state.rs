@@ -359,7 +359,7 @@ impl<R: Runtime> MeshState<R> {
         let (mut unread, mut announced) = (0, None);
         let result = decoder.push(bytes, pool, |kind, group, frame| {
             if core::mem::take(is_first) && announcement.is_some() {
-                // The kind of a typed message is its first byte, so one of this kind does not begin with `#`.
+                // A typed message has this kind only as its first byte, so it does not begin with `#`.
                 let is_text = (kind, group) == ANNOUNCEMENT && (check.is_none() || frame.starts_with(b"#"));
                 let text = is_text.then(|| String::from_utf8_lossy(&frame).into_owned());
                 is_accepted = check.as_ref().is_none_or(|check| check(from, text.as_deref()));
