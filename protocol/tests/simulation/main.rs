@@ -3,13 +3,16 @@
 
 mod assumptions;
 mod commands;
+mod committee;
 mod costs;
 mod edits;
 mod gossip;
 mod judges;
 mod libraries;
 mod links;
+mod lost_data;
 mod monitoring;
+mod operator;
 mod phases;
 mod primary;
 mod production;

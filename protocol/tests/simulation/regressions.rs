@@ -40,7 +40,7 @@ fn unlucky(has_bug: bool, extra_draws: usize) -> Protocol<UnluckyNode> {
 }
 
 /// Runs a test again in an empty directory, where regressions affect no other test. Returns true in that run.
-fn is_isolated(test: &str) -> bool {
+pub(crate) fn is_isolated(test: &str) -> bool {
     if fs::exists("isolated").unwrap() {
         return true;
     }

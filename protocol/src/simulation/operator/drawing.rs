@@ -6,7 +6,7 @@ use super::{ActionScope, OperatorSpec, RequestPurpose};
 use crate::Protocol;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_harness::__private::ProtocolSearch;
+use seedfast_harness::__private::{ProtocolSearch, SeedFocus};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
 use seedfast_sim::__private::{
@@ -27,6 +27,10 @@ const FIXED_SPARES: usize = 2;
 const LATE_PERCENT: u64 = 30;
 const LOSSES_PERCENT: u64 = 35;
 const TRIGGERS_PERCENT: u64 = 45;
+/// The shares of them that have churn instead, with and without early timers. A few nodes then join and
+/// leave again and again, so that rival leaders have different changes pending.
+const CHURN_PERCENT: (u64, u64) = (70, 20);
+const CHURN_INTERVALS: [u16; 2] = [40, 80];
 /// The mean times between two steps, in thousandths of the protocol's timeout. Short ones make the steps overlap.
 const INTERVALS: [u16; 5] = [150, 400, 1_000, 1_000, 2_500];
 /// The number of timed steps beyond which they get rarer, so that a plan stays small.
@@ -81,7 +85,15 @@ impl<S> Protocol<S> {
         let candidates = self.node_groups(plan.schedule().nodes)[0];
         let mut draw = draws.of("operator");
         let exposed = self.disks_to_lose(all);
-        let has_losses = !exposed.is_empty() && draw.percent(LOSSES_PERCENT);
+        let churn_percent =
+            if search.focus == Some(SeedFocus::EarlyTimers) { CHURN_PERCENT.0 } else { CHURN_PERCENT.1 };
+        let has_churn = draw.percent(churn_percent)
+            && self
+                .simulation
+                .operator
+                .as_ref()
+                .is_some_and(|operator| operator.changes_members() && operator.reuses_ids);
+        let has_losses = !has_churn && !exposed.is_empty() && draw.percent(LOSSES_PERCENT);
         let choices = [
             (PlanKey::LateSpares, all != founders && draw.percent(LATE_PERCENT)),
             (
@@ -109,9 +121,13 @@ impl<S> Protocol<S> {
             entries: Vec::new(),
             history: vec![(0, founders)],
         };
-        draft.add_timed_steps(&search.window);
+        let has_triggers = if has_churn {
+            draft.add_churn(&search.window)
+        } else {
+            draft.add_timed_steps(&search.window);
+            draft.draw.percent(TRIGGERS_PERCENT) && draft.add_triggers(&search.window)
+        };
         let faults = &mut plan.schedule_mut().faults;
-        let has_triggers = draft.draw.percent(TRIGGERS_PERCENT) && draft.add_triggers(&search.window);
         // Otherwise the plan does not show when a spare joins, or a member may be exempt from faults.
         if !has_triggers
             && self.operator_changes_members()
@@ -322,7 +338,35 @@ impl OperationsDraft<'_> {
         Some(lasts)
     }
 
-    /// Adds a rule that sends a request to a node right after it has done something rare, such as winning an election.
+    /// However many of its changes are in doubt, they keep within the sizes, so none of them is withheld for that.
+    fn add_churn(&mut self, window: &Range<Nanos>) -> bool {
+        let founders = self.members;
+        let mut steps = Vec::new();
+        let mut toggled = PeerSet::EMPTY;
+        for _ in 0..self.draw.between(2, 3) {
+            let fits = |node: &NodeId| {
+                let nodes = toggled.with(*node);
+                [founders.or(nodes), founders.and_not(nodes)]
+                    .iter()
+                    .all(|members| self.counts.contains(&members.len()))
+            };
+            let next = if self.takes_sets() {
+                self.next_members()
+            } else {
+                let node = self.any_of(self.candidates.and_not(toggled).iter().filter(fits).collect());
+                toggled = toggled.or(node.into_iter().collect());
+                node.map(
+                    |node| if founders.contains(node) { founders.without(node) } else { founders.with(node) },
+                )
+            };
+            if let Some(next) = next {
+                steps.extend([self.change(founders, next), self.change(next, founders)]);
+            }
+        }
+        let interval = self.draw.one_of(&CHURN_INTERVALS);
+        self.add_rule(window, steps, interval)
+    }
+
     fn add_triggers(&mut self, window: &Range<Nanos>) -> bool {
         let mut steps = Vec::new();
         if self.takes_sets() {
@@ -337,6 +381,12 @@ impl OperationsDraft<'_> {
         if steps.is_empty() || self.draw.percent(50) {
             steps.extend((0..TRIGGERED_STEPS).filter_map(|_| self.action()));
         }
+        let interval = self.draw.one_of(&INTERVALS) / 2;
+        self.add_rule(window, steps, interval)
+    }
+
+    /// Adds a rule that sends a request to a node right after it has done something rare, such as winning an election.
+    fn add_rule(&mut self, window: &Range<Nanos>, steps: Vec<OperatorStep>, interval: u16) -> bool {
         if steps.is_empty() {
             return false;
         }
@@ -346,7 +396,7 @@ impl OperationsDraft<'_> {
             is_renewed: true,
             salt: self.draw.between(0, u32::MAX.into()) as u32,
             armed: self.draw.one_of(&[300_000, 500_000, 1_000_000]),
-            interval: self.draw.one_of(&INTERVALS) / 2,
+            interval,
             actions: vec![TriggerAction::Operate],
             steps,
             ..TriggerRule::default()

@@ -30,7 +30,12 @@ pub(in crate::simulation) fn turn_on_new_disk(
         process.turn(now, input, out);
     }
     for output in &mut out.outputs_mut()[first..] {
-        if let Output::Submit { op, .. } = output {
+        if let Output::Submit { op, .. }
+        | Output::Read { op, .. }
+        | Output::RemoteWrite { op, .. }
+        | Output::Grant { op, .. }
+        | Output::Revoke { op, .. } = output
+        {
             *op = of_world(*op);
         }
     }
