@@ -48,8 +48,13 @@ pub fn build(commit: &str) -> Result<PathBuf, Error> {
     }
     let mut cargo = Command::new("cargo");
     cargo.current_dir(copy).args(["build", "--quiet", "--release", "--target-dir"]).arg(&target);
-    if !tree.join("harness/src/assumptions").exists() {
-        cargo.arg("--no-default-features");
+    cargo.arg("--no-default-features");
+    for (feature, folder) in
+        [("assumptions", "harness/src/assumptions"), ("operator", "protocol/src/simulation/operator")]
+    {
+        if tree.join(folder).exists() {
+            cargo.args(["--features", feature]);
+        }
     }
     cargo.args(FEATURES.iter().filter(|(_, is_on)| *is_on).flat_map(|(name, _)| ["--features", name]));
     output(&mut cargo)?;

@@ -243,7 +243,7 @@ impl TypedProcess for CasPaxos {
 }
 
 impl TypedService for CasPaxos {
-    crate::registers::service!();
+    crate::registers::service!(RegisterRequest);
 
     fn request(&mut self, request: RegisterRequest, reply: ReplyTo, cx: &mut Context<'_, Self>) {
         if !self.disk.is_up || self.queue.len() == MAX_QUEUED {

@@ -1,7 +1,7 @@
 //! The subjects that use `Protocol`, with their judges and their true assumptions. A bug changes neither.
 
 use crate::clients::{BenchRequest, BenchResponse};
-use crate::full_raft::{self, FullRaft, FullRaftBug, Options};
+use crate::full_raft::{self, FullRaft, FullRaftBug, FullRaftRequest, Options};
 use crate::leaderless::{CasPaxos, LeaderlessBug};
 use crate::paxos::SmallPaxos;
 use crate::raft::SmallRaft;
@@ -42,15 +42,19 @@ pub fn full_raft(options: Options) -> Protocol<FullRaft> {
         3
     };
     let raft = Protocol::new("raft", nodes, move |config| FullRaft::new(options, config))
-        .clients(3, registers::workload())
+        .clients(3, registers::workload_of(FullRaftRequest::Put, FullRaftRequest::Get))
         .unique("one leader in a term", |line| line.after("leads term "))
         .invariant("commits agree", full_raft::commits_agree)
         .converges("members catch up", full_raft::members_caught_up);
     // A message has at most 16 entries.
     let raft = assuming!(raft.sizes([3, 5]).smallest_message_limit(400));
-    // Its members can shrink to a single one, which must not fail.
-    let raft =
-        assuming!(raft.tolerates(NodeLimit::Minority, if options.changes { &[] } else { LastingFault::ALL }));
+    let raft = assuming!(raft.tolerates(NodeLimit::Minority, LastingFault::ALL));
+    #[cfg(feature = "operator")]
+    let raft = if options.changes {
+        raft.changes_members().sizes([1, 3, 5]).operator(full_raft::operator())
+    } else {
+        raft
+    };
     if options.leases { raft } else { assuming!(raft.safe_with_any_timing()) }
 }
 

@@ -34,7 +34,14 @@ impl RegisterMap {
 }
 
 pub fn workload() -> ClientWorkload<RegisterRequest, RegisterResponse> {
-    ClientWorkload::registers(RegisterRequest::Put, RegisterRequest::Get, |response| match response {
+    workload_of(RegisterRequest::Put, RegisterRequest::Get)
+}
+
+pub fn workload_of<Q: 'static>(
+    put: fn(u64, u64) -> Q,
+    get: fn(u64) -> Q,
+) -> ClientWorkload<Q, RegisterResponse> {
+    ClientWorkload::registers(put, get, |response| match response {
         RegisterResponse::Value(value) => Returned::Value(*value),
         _ => Returned::Done,
     })
@@ -42,8 +49,8 @@ pub fn workload() -> ClientWorkload<RegisterRequest, RegisterResponse> {
 
 /// Defines the types and the rules of retries in an implementation of `TypedService`.
 macro_rules! service {
-    () => {
-        type Request = RegisterRequest;
+    ($request:ident) => {
+        type Request = $request;
         type Response = RegisterResponse;
 
         fn disposition(response: &RegisterResponse) -> Disposition {
@@ -54,8 +61,8 @@ macro_rules! service {
             }
         }
 
-        fn is_idempotent(request: &RegisterRequest) -> bool {
-            matches!(request, RegisterRequest::Get(_))
+        fn is_idempotent(request: &$request) -> bool {
+            matches!(request, $request::Get(_))
         }
     };
 }

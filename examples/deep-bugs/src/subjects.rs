@@ -100,10 +100,11 @@ fn with_assumptions() -> Vec<BenchSubject> {
             counting_only(&["panic", "linearizable", "one operation"], runner)
         }
     });
-    let rafts: [(_, &[_], _, _); 3] = [
+    let rafts: [(_, &[_], _, _); 4] = [
         ("full-raft", &full_raft::BUGS, false, false),
         ("leases", &full_raft::LEASE_BUGS, true, false),
         ("members", &full_raft::MEMBER_BUGS, false, true),
+        ("operator", &full_raft::OPERATOR_BUGS, false, true),
     ];
     for (name, bugs, leases, changes) in rafts {
         all.extend(planted(name, bugs, |bug| {

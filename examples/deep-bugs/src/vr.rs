@@ -299,7 +299,7 @@ impl TypedProcess for VrReplica {
 }
 
 impl TypedService for VrReplica {
-    crate::registers::service!();
+    crate::registers::service!(RegisterRequest);
 
     fn request(&mut self, value: RegisterRequest, reply: ReplyTo, cx: VrTurn) {
         if !self.leads(cx) {

@@ -32,6 +32,18 @@ pub enum FullRaftBug {
     WholeTransfer,
     /// Every acknowledgement causes another message, so each heartbeat adds an endless exchange.
     Storm,
+    /// A leader that has left takes no requests, and its heartbeats prevent a successor (etcd-io/raft@72d62a12).
+    RemovedLeaderStays,
+    /// Adding a member at a node without a configuration panics (databendlabs/openraft@cd7ff90e).
+    AddAtSpare,
+    /// A node that has started as an observer does not sync, although it may become a voter (apache/kafka@ee711562).
+    ObserverSkipsSync,
+    /// Cutting the log leaves the discarded configurations in their table (sofastack/sofa-jraft@2cef7ec5).
+    DiscardedChangeStays,
+    /// A new replica does not apply what precedes its admission (nats-io/nats-server@6b379329).
+    NewReplicaLacksState,
+    /// Leadership is handed to a node that is still catching up (nats-io/nats-server@37cbac99).
+    HandoverToLaggard,
 }
 
 pub const BUGS: [(&str, FullRaftBug); 8] = [
@@ -56,4 +68,13 @@ pub const MEMBER_BUGS: [(&str, FullRaftBug); 3] = [
     ("member-early", FullRaftBug::EarlyChange),
     ("member-abstains", FullRaftBug::RemovedAbstains),
     ("member-disrupts", FullRaftBug::NoPreVote),
+];
+
+pub const OPERATOR_BUGS: [(&str, FullRaftBug); 6] = [
+    ("removed-leader-stays", FullRaftBug::RemovedLeaderStays),
+    ("add-at-spare", FullRaftBug::AddAtSpare),
+    ("observer-skips-sync", FullRaftBug::ObserverSkipsSync),
+    ("discarded-change-stays", FullRaftBug::DiscardedChangeStays),
+    ("new-replica-lacks-state", FullRaftBug::NewReplicaLacksState),
+    ("handover-to-laggard", FullRaftBug::HandoverToLaggard),
 ];

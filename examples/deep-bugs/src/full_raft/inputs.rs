@@ -1,10 +1,7 @@
-//! How a node handles its timers, messages and requests.
+//! How a node handles its timers and messages.
 
-use super::{
-    FullRaft, FullRaftBug, FullRaftMessage, FullRaftRecord, FullRaftRole, FullRaftTurn, HEARTBEAT,
-    LoggedCommand,
-};
-use crate::registers::{RegisterRequest, RegisterResponse};
+use super::{FullRaft, FullRaftBug, FullRaftMessage, FullRaftRecord, FullRaftRole, FullRaftTurn, HEARTBEAT};
+
 use seedfast_protocol::prelude::*;
 
 impl TypedProcess for FullRaft {
@@ -36,6 +33,7 @@ impl TypedProcess for FullRaft {
                 self.step_down(cx);
             }
             self.supporters = 0;
+            self.successor = None;
             return;
         }
         self.leader = None;
@@ -46,7 +44,7 @@ impl TypedProcess for FullRaft {
         }
         (self.role, self.supporters) = (FullRaftRole::PreCandidate, 1 << self.id);
         if self.has(FullRaftBug::NoPreVote) || self.is_supported() {
-            return self.campaign(cx);
+            return self.campaign(false, cx);
         }
         cx.multicast(
             self.members(),
@@ -63,6 +61,8 @@ impl TypedProcess for FullRaft {
         | Append { term, .. }
         | Ack { term, .. }
         | Lacks { term, .. }
+        | TakeOver { term }
+        | ClaimVote { term, .. }
         | Outdated { term }) = message;
         if !self.disk.is_up || (matches!(message, AskPreVote { .. } | AskVote { .. }) && self.is_loyal(cx)) {
             return;
@@ -79,7 +79,10 @@ impl TypedProcess for FullRaft {
             self.disk.write(FullRaftRecord::Term(term, None));
             self.step_down(cx);
         }
+        let trusts_successor =
+            self.has(FullRaftBug::HandoverToLaggard) && matches!(message, ClaimVote { .. });
         match message {
+            TakeOver { .. } if self.members().contains(cx.node) => self.campaign(true, cx),
             AskPreVote { last, .. } if term > self.term() && last >= self.last() => {
                 cx.send(from, &PreVote { term: if is_stuck { self.term() } else { term } })
             }
@@ -89,11 +92,12 @@ impl TypedProcess for FullRaft {
             {
                 self.supporters |= 1 << from.0;
                 if self.is_supported() {
-                    self.campaign(cx);
+                    self.campaign(false, cx);
                 }
             }
-            AskVote { last, .. }
-                if self.disk.state.vote.is_none_or(|vote| vote == from.0) && last >= self.last() =>
+            AskVote { last, .. } | ClaimVote { last, .. }
+                if self.disk.state.vote.is_none_or(|vote| vote == from.0)
+                    && (last >= self.last() || trusts_successor) =>
             {
                 self.disk.write(FullRaftRecord::Term(term, Some(from.0)));
                 self.disk.send(from, Vote { term });
@@ -121,10 +125,13 @@ impl TypedProcess for FullRaft {
                     index += 1;
                     if index > self.last().1 || self.at(index).0 != entry.0 {
                         assert!(index > self.commit, "the committed entry {index} is overwritten");
-                        self.disk.write(FullRaftRecord::Entry(index, entry));
+                        self.overwrite(index, entry);
                     }
                 }
                 self.apply(commit.min(index), cx);
+                if self.is_observer && self.has(FullRaftBug::ObserverSkipsSync) {
+                    return cx.send(from, &Ack { term, index, sent });
+                }
                 self.disk.send(from, Ack { term, index, sent });
             }
             Ack { index, sent, .. } if self.role == FullRaftRole::Leader => {
@@ -137,7 +144,12 @@ impl TypedProcess for FullRaft {
                 if self.at(replicated).0 == term {
                     self.apply(replicated, cx);
                 }
-                if !self.members().contains(cx.node) && !self.is_changing() {
+                if self.successor == Some(from)
+                    && (index == self.last().1 || self.has(FullRaftBug::HandoverToLaggard))
+                {
+                    cx.send(from, &TakeOver { term });
+                }
+                if self.has_left() && !self.has(FullRaftBug::RemovedLeaderStays) {
                     self.step_down(cx);
                 } else if self.has(FullRaftBug::Storm) && from != cx.node {
                     self.replicate(from, cx);
@@ -165,36 +177,9 @@ impl TypedProcess for FullRaft {
             }
         }
         if self.disk.input(&input, cx) {
+            self.is_observer = !self.members().contains(cx.node);
             self.leader_seen = (!self.has(FullRaftBug::LeaseRestart)).then(|| self.clock(cx));
             Self::wait(cx);
-        }
-    }
-}
-
-impl TypedService for FullRaft {
-    crate::registers::service!();
-
-    fn request(&mut self, request: RegisterRequest, reply: ReplyTo, cx: FullRaftTurn) {
-        if self.role != FullRaftRole::Leader || self.quota < 8 {
-            return cx.respond(reply, &RegisterResponse::Refused(self.leader));
-        }
-        if matches!(request, RegisterRequest::Get(_)) && self.options.leases && self.has_lease(cx) {
-            return cx.respond(reply, &self.store.apply(request));
-        }
-        self.quota -= 8;
-        self.propose(LoggedCommand::Do(request));
-        self.waiting.insert(self.last().1, reply);
-        // A ready workload cannot mix in an operator's requests, so every fourth request also stands for one.
-        let may_change = !self.is_changing()
-            && (self.at(self.commit).0 == self.term() || self.has(FullRaftBug::EarlyChange));
-        if self.options.changes && cx.random.below(4) == 0 && may_change {
-            let node = cx.random.below(cx.nodes.len() as u64);
-            let members = self.members().0 ^ (1 << node);
-            let is_wanted = node != u64::from(self.id) || cx.random.below(8) == 0;
-            if is_wanted && members != 0 && members.count_ones() as usize + 2 >= cx.nodes.len() {
-                cx.log(format_args!("proposes members {members:05b}"));
-                self.propose(LoggedCommand::Members(members));
-            }
         }
     }
 }

@@ -1,9 +1,13 @@
-//! Raft with pre-votes, a check of the quorum, and optionally leases or changes of one member. It keeps its whole log.
+//! Raft with pre-votes, a check of the quorum, and optionally leases or an operator. It keeps its whole log.
 
 mod bugs;
 mod inputs;
+mod requests;
 
-pub use bugs::{BUGS, FullRaftBug, LEASE_BUGS, MEMBER_BUGS};
+pub use bugs::{BUGS, FullRaftBug, LEASE_BUGS, MEMBER_BUGS, OPERATOR_BUGS};
+pub use requests::FullRaftRequest;
+#[cfg(feature = "operator")]
+pub use requests::operator;
 
 use crate::durable::{GatedState, Recorded};
 use crate::registers::{RegisterMap, RegisterRequest, RegisterResponse};
@@ -15,6 +19,7 @@ use std::collections::BTreeMap;
 pub struct Options {
     pub bug: FullRaftBug,
     pub leases: bool,
+    #[cfg_attr(not(feature = "operator"), expect(dead_code))]
     pub changes: bool,
 }
 
@@ -37,6 +42,9 @@ pub enum FullRaftMessage {
     Ack { term: u64, index: usize, sent: u64 },
     Lacks { term: u64, index: usize, hint: usize },
     Outdated { term: u64 },
+    // A handover. The requests of the successor overrule the loyalty to the leader.
+    TakeOver { term: u64 },
+    ClaimVote { term: u64, last: (u64, usize) },
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -107,7 +115,11 @@ pub struct FullRaft {
     /// Who has voted, or has answered this leader since its last check.
     supporters: u64,
     votes: u32,
-    peers: [FullRaftPeer; 7],
+    peers: [FullRaftPeer; 8],
+    /// The target of a handover.
+    successor: Option<NodeId>,
+    /// Whether it was no member when it started.
+    is_observer: bool,
     commit: usize,
     quota: u64,
     store: RegisterMap,
@@ -151,6 +163,10 @@ impl FullRaft {
         self.disk.state.changes.last().is_some_and(|change| change.0 > self.commit)
     }
 
+    fn has_left(&self) -> bool {
+        !self.members().contains(NodeId(self.id)) && !self.is_changing()
+    }
+
     fn is_supported(&self) -> bool {
         PeerSet(self.supporters & self.members().0).len() >= self.members().majority()
     }
@@ -172,6 +188,7 @@ impl FullRaft {
             cx.log("steps down");
         }
         (self.role, self.leader) = (FullRaftRole::Follower, None);
+        self.successor = None;
         for reply in std::mem::take(&mut self.waiting).into_values() {
             cx.respond(reply, &RegisterResponse::InDoubt);
         }
@@ -185,13 +202,20 @@ impl FullRaft {
         !self.has(FullRaftBug::NoPreVote) && (self.role == FullRaftRole::Leader || is_recent)
     }
 
-    fn campaign(&mut self, cx: FullRaftTurn) {
+    fn campaign(&mut self, is_handover: bool, cx: FullRaftTurn) {
         let (term, last) = (self.term() + 1, self.last());
         (self.role, self.supporters, self.votes) = (FullRaftRole::Candidate, 0, 0);
         self.disk.write(FullRaftRecord::Term(term, Some(self.id)));
         self.disk.send(cx.node, FullRaftMessage::Vote { term });
         for node in self.members().without(cx.node).iter() {
-            self.disk.send(node, FullRaftMessage::AskVote { term, last });
+            self.disk.send(
+                node,
+                if is_handover {
+                    FullRaftMessage::ClaimVote { term, last }
+                } else {
+                    FullRaftMessage::AskVote { term, last }
+                },
+            );
         }
         Self::wait(cx);
     }
@@ -233,12 +257,34 @@ impl FullRaft {
     fn apply(&mut self, commit: usize, cx: FullRaftTurn) {
         while self.commit < commit {
             self.commit += 1;
+            if let LoggedCommand::Members(members) = self.disk.state.log[self.commit - 1].1 {
+                self.adopt(PeerSet(members), cx);
+            }
             let LoggedCommand::Do(request) = self.disk.state.log[self.commit - 1].1 else { continue };
             let response = self.store.apply(request);
             if let Some(reply) = self.waiting.remove(&self.commit) {
                 self.quota += 8 - u64::from(self.has(FullRaftBug::QuotaLeak));
                 cx.respond(reply, &response);
             }
+        }
+    }
+
+    fn adopt(&mut self, members: PeerSet, cx: FullRaftTurn) {
+        if self.has(FullRaftBug::NewReplicaLacksState)
+            && members.contains(cx.node)
+            && !cx.nodes.contains(cx.node)
+        {
+            self.store = RegisterMap::default();
+        }
+        #[cfg(feature = "operator")]
+        cx.set_members(self.commit as u64, members);
+    }
+
+    fn overwrite(&mut self, index: usize, entry: FullRaftEntry) {
+        let discarded = self.disk.state.changes.last().copied().filter(|change| change.0 >= index);
+        self.disk.write(FullRaftRecord::Entry(index, entry));
+        if self.has(FullRaftBug::DiscardedChangeStays) && !matches!(entry.1, LoggedCommand::Members(_)) {
+            self.disk.state.changes.extend(discarded);
         }
     }
 
