@@ -38,6 +38,12 @@ impl FormatOptions {
         self.flags([flag("cluster", list)])
     }
 
+    /// Makes the node a spare of the running cluster that has a node at `peer`. Its own address will be `address`. Both
+    /// are addresses for peers, as `HOST:PORT`.
+    pub fn join(self, peer: &str, address: &str) -> Self {
+        self.flags([flag("join", peer), flag("address", address)])
+    }
+
     /// Sets the size of the device in bytes.
     pub fn size(self, bytes: u64) -> Self {
         self.flags([flag("size", bytes.to_string())])

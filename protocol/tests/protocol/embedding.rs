@@ -39,6 +39,36 @@ fn several_nodes_run_in_one_process_and_end_on_their_own() {
 }
 
 #[test]
+fn a_spare_joins_and_is_ready_once_it_is_a_member() {
+    let site = Site::new();
+    let [first, second] = [0, 1].map(|node| format!("127.0.0.1:{}", site.port + node));
+    let _founder = beacon().start_node(&formatted(&site, 0, &format!("0={first}"))).unwrap();
+    let options = FormatOptions::new(NodeId(1), site.path("spare")).join(&first, &second).size(1 << 20);
+    beacon().format_node(&options).unwrap();
+    let spare = beacon().start_node(&ServeOptions::new(site.path("spare"))).unwrap();
+    wait_for("its recovery", || spare.status().ok()?.reason.filter(|why| why == "this node is not a member"));
+    site.start_build("beacon", &format!("call --cluster 1={second} --id 1 --timeout 60s Members(1,[0,1])"))
+        .ends(0, "()");
+    wait_for("the decision", || {
+        spare.status().ok().filter(|status| status.ready && status.members_version == 1)
+    });
+    site.start_build("beacon", &format!("status --cluster 0={first} --timeout 60s"))
+        .ends(0, "2 of 2 members are ready");
+}
+
+#[test]
+#[cfg(feature = "tokio")]
+fn a_task_of_tokio_waits_for_the_end_without_blocking_its_thread() {
+    let site = Site::new();
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+        let node = beacon().start_node(&formatted(&site, 0, &format!("0=127.0.0.1:{}", site.port))).unwrap();
+        let ended = tokio::spawn(async move { node.ended().await });
+        client(&site).into_tokio().call(&Order::Halt).await.unwrap_err();
+        assert!(matches!(ended.await.unwrap(), Err(NodeError::Halted(_))));
+    });
+}
+
+#[test]
 fn wrong_options_and_a_panic_at_the_start_are_errors() {
     let site = Site::new();
     let options = formatted(&site, 0, &format!("0=127.0.0.1:{}", site.port));
