@@ -195,6 +195,12 @@ impl ProtocolDefinition {
         nodes.iter().filter(|node| self.group_of(*node).serves_clients).collect()
     }
 
+    /// Returns a copy whose messages have the kinds that new plans give them, and not those of 0.1.5.
+    pub(crate) fn with_inner_kinds(&self) -> Self {
+        let has_inner_kinds = (self.peer_shapes)().hides_its_kind();
+        ProtocolDefinition { messaging: Messaging { has_inner_kinds, ..self.messaging }, ..self.clone() }
+    }
+
     /// Creates the process of a node, for one incarnation.
     pub(crate) fn process(&self, config: &NodeConfig) -> Box<dyn InspectableProcess> {
         let mut process = (self.group_of(config.node).factory)(config);

@@ -46,7 +46,7 @@ impl<S: TypedService> Protocol<S> {
             is_administrative: seedfast_typed::__private::is_administrative::<S>,
             changes_members: false,
             recovers_lost_data: false,
-            messaging: Messaging { has_inner_kinds: true, ..Messaging::default() },
+            messaging: Messaging::default(),
         };
         Protocol {
             definition,

@@ -45,8 +45,7 @@ impl RecordingFormat for ProtocolDefinition {
             false if nodes.contains(node) => NodeOrigin::Founder,
             false => NodeOrigin::Spare,
         };
-        let mut recorded = self.clone();
-        recorded.messaging.has_inner_kinds = release != "0.1.5";
+        let recorded = if release == "0.1.5" { self.clone() } else { self.with_inner_kinds() };
         let config = NodeConfig { origin, node, nodes, settings, has_transport: true };
         let process = quietly(|| with_lines(&mut || recorded.process(&config)))
             .map_err(|why| format!("its node cannot be created: {why}"))?;

@@ -112,8 +112,13 @@ impl ServedNode {
         let incarnation = incarnation::next(data).map_err(|why| {
             ExitError::usage(format!("{}: this start cannot be counted: {why}", data.display()))
         })?;
-        let hosted =
-            HostedProcess::new(definition.process(config), config.nodes, roster, data.clone(), stop.clone());
+        let hosted = HostedProcess::new(
+            definition.with_inner_kinds().process(config),
+            config.nodes,
+            roster,
+            data.clone(),
+            stop.clone(),
+        );
         let mut process = SharedProcess { hosted: Rc::new(hosted.into()), clock: runtime.clone() };
         let clients = front_end.clients.clone();
         let health = ServerHealth::new(node, &process, endpoint.watch(), &front_end.connections, &tap);
