@@ -61,6 +61,11 @@ pub(super) fn run(definition: &ProtocolDefinition, options: &StatusArgs) -> Resu
     let list = members::or_default(definition, options.cluster.as_ref(), options.port)?;
     let access = Access::from_files(options.tls_ca.as_deref(), options.password_file.as_deref())
         .map_err(ExitError::usage)?;
+    if !definition.has_servers() {
+        return Err(ExitError::usage(
+            "no node of this protocol has a port for clients: add `serve --metrics`, and ask /readyz",
+        ));
+    }
     if definition.servers(list.voters()).is_empty() {
         return Err(ExitError::usage(format!("{list} serves no clients: name another node")));
     }
