@@ -88,7 +88,9 @@ impl ServedNode {
         log_backend(&runtime);
         directory::log_write_strategy(identity.size, devices[0].means());
         let me = cluster.replica(node).map_err(ExitError::usage)?;
-        let listener = match definition.group_of(node).serves_clients {
+        // `format --join` asks at the port for clients, so some node needs one.
+        let is_contact = definition.has_address_book() && definition.servers(config.nodes).is_empty();
+        let listener = match definition.group_of(node).serves_clients || is_contact {
             true => Some(server.listen("clients", flags.listen.as_ref().unwrap_or(&me.clients)).await?),
             false => None,
         };
@@ -171,16 +173,18 @@ impl ServedNode {
         let greeting =
             greeting::encode(self.definition.name, self.config.node, listener.credentials.has_password());
         front_end.status = Rc::new(move || health.status().encode());
+        let serves_clients = self.definition.group_of(self.config.node).serves_clients;
         let is_administrative = self.definition.is_administrative;
         let shared = (server.secure.clone(), front_end);
         server.accept("a client", listener, move |mut stream| {
             let (secure, front_end) = shared.clone();
             stream.write(&mut greeting.clone());
             async move {
-                let is_forbidden =
+                let is_forbidden: fn(&[u8]) -> bool =
                     match listeners::authenticate(&secure.real, &secure.credentials, &mut stream).await {
+                        Some(_) if !serves_clients => |_| true,
                         Some(ClientRights::Ordinary) => is_administrative,
-                        Some(ClientRights::All) => |_: &[u8]| false,
+                        Some(ClientRights::All) => |_| false,
                         None => return,
                     };
                 front_end.serve(secure.real, stream, is_forbidden).await;
