@@ -43,7 +43,7 @@ impl FailedAttempt {
 }
 
 /// A call owns the connections of its pending requests. Dropping it closes them, which releases what their nodes hold.
-pub(super) struct PendingCall<'a, S, T> {
+pub(super) struct RetryingCall<'a, S, T> {
     core: &'a ClientCore<T>,
     request: Vec<u8>,
     is_idempotent: bool,
@@ -57,9 +57,9 @@ pub(super) struct PendingCall<'a, S, T> {
     service: PhantomData<fn() -> S>,
 }
 
-impl<'a, S: TypedService, T: ClientSocket> PendingCall<'a, S, T> {
+impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
     pub(super) fn new(core: &'a ClientCore<T>, request: &S::Request) -> Self {
-        PendingCall {
+        RetryingCall {
             core,
             request: encode(request, BufferMut::new()).to_vec(),
             is_idempotent: S::is_idempotent(request),

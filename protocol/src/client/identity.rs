@@ -7,7 +7,7 @@ use super::connection::{NodeDialer, SurveyReply};
 use super::socket::ClientSocket;
 use crate::serve::introduction::NodeIntroduction;
 use crate::serve::members::member_at;
-use crate::stack::book::AddressBook;
+use crate::stack::book::ClusterBook;
 use seedfast_boundary::{ClusterId, NodeId};
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use std::time::Instant;
@@ -49,7 +49,7 @@ fn fit(list: &Cluster, node: NodeId, members: &Cluster) -> ListFit {
 }
 
 /// Returns the fit of a cluster whose nodes change. A list of any age fits, so former nodes and addresses count.
-fn fit_book(list: &Cluster, reply: &SurveyReply, book: &AddressBook) -> ListFit {
+fn fit_book(list: &Cluster, reply: &SurveyReply, book: &ClusterBook) -> ListFit {
     let stated = |listed: &ClusterMember| {
         let known =
             book.entries.get(&listed.node)?.addresses().filter_map(|address| member_at(listed.node, address));

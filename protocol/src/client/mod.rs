@@ -22,7 +22,7 @@ pub(crate) use status::ask_for_status;
 use crate::retry::ATTEMPT_TIMEOUT;
 use crate::serve::members::{DEFAULT_PORT, loopback};
 use crate::types::client_shapes;
-use call::PendingCall;
+use call::RetryingCall;
 use identity::ExpectedCluster;
 use routes::ClientRoutes;
 use seedfast_boundary::NodeId;
@@ -208,7 +208,7 @@ impl<S: TypedService> Client<S> {
     /// # Errors
     /// There is no such response in time, or the request must not be sent again.
     pub fn call(&mut self, request: &S::Request) -> Result<S::Response, CallError> {
-        block_on(PendingCall::<S, _>::new(&self.core, request).run(Instant::now() + self.core.timeout))
+        block_on(RetryingCall::<S, _>::new(&self.core, request).run(Instant::now() + self.core.timeout))
     }
 }
 

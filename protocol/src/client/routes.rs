@@ -5,7 +5,7 @@ use super::identity::ExpectedCluster;
 use super::socket::ClientSocket;
 use crate::serve::introduction::NodeIntroduction;
 use crate::serve::members::member_at;
-use crate::stack::book::AddressBook;
+use crate::stack::book::ClusterBook;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_node::__private::cluster::Cluster;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub(super) struct ClientRoutes<T> {
     pub(super) next: NodeId,
     pub(super) list: Cluster,
     /// The merged books of the nodes. It stays empty if the members are fixed.
-    book: AddressBook,
+    book: ClusterBook,
     /// The nodes that serve no clients.
     internal: PeerSet,
     /// The nodes whose address in the book is tried next. The listed one may be outdated, or may be the only one that
@@ -32,7 +32,7 @@ impl<T: ClientSocket> ClientRoutes<T> {
             expected,
             next: list.replicas[0].node,
             list,
-            book: AddressBook::default(),
+            book: ClusterBook::default(),
             internal: PeerSet::EMPTY,
             by_book: PeerSet::EMPTY,
             idle: BTreeMap::new(),

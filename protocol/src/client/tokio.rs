@@ -1,6 +1,6 @@
 //! The client for Tokio.
 
-use super::call::PendingCall;
+use super::call::RetryingCall;
 use super::socket::ClientSocket;
 use super::{CallError, Client, ClientCore};
 use seedfast_boundary::NodeId;
@@ -59,7 +59,7 @@ impl<S: TypedService<Response: Send>> TokioClient<S> {
         &'a self,
         request: &S::Request,
     ) -> impl Future<Output = Result<S::Response, CallError>> + Send + use<'a, S> {
-        let call = PendingCall::<S, _>::new(&self.core, request);
+        let call = RetryingCall::<S, _>::new(&self.core, request);
         async move {
             let deadline = Instant::now() + self.core.timeout;
             let Ok(_permit) = time::timeout(self.core.timeout, self.permits.acquire()).await else {

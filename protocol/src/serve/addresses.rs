@@ -8,7 +8,7 @@ use super::members::{self, address_of, member_at};
 use super::options::ServeNodeArgs;
 use super::shapes;
 use crate::definition::{NodeOrigin, ProtocolDefinition};
-use crate::stack::book::AddressBook;
+use crate::stack::book::ClusterBook;
 use crate::stack::{ClientFrontEnd, NodeRoster};
 use seedfast_boundary::NodeId;
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
@@ -28,7 +28,7 @@ const FORMAT: IdentityFormat =
 pub(super) struct KnownAddresses {
     node: NodeId,
     data: PathBuf,
-    book: AddressBook,
+    book: ClusterBook,
     introduction: NodeIntroduction,
 }
 
@@ -45,7 +45,7 @@ impl KnownAddresses {
         members::check(definition, founders)?;
         identity.check(definition, data, options.id.unwrap_or(identity.node), founders)?;
         check_declared(definition, identity.origin())?;
-        let mut book = AddressBook::of_founders(
+        let mut book = ClusterBook::of_founders(
             founders.replicas.iter().map(|member| (member.node, address_of(member))),
         );
         if has_book {
@@ -120,7 +120,7 @@ pub(super) fn check_declared(definition: &ProtocolDefinition, origin: NodeOrigin
 }
 
 /// Returns the stored book, or else the one with which the node was formatted.
-fn stored_or(mut book: AddressBook, identity: &NodeIdentity, data: &Path) -> Result<AddressBook, ExitError> {
+fn stored_or(mut book: ClusterBook, identity: &NodeIdentity, data: &Path) -> Result<ClusterBook, ExitError> {
     let path = data.join(FILE);
     let unusable = |why: String| ExitError::usage(format!("{} {why}", path.display()));
     match fs::read(&path) {
@@ -141,7 +141,7 @@ fn stored_or(mut book: AddressBook, identity: &NodeIdentity, data: &Path) -> Res
 /// Applies `--address` and `--cluster`. A unit file may still have the list of years ago, so an address that a node has
 /// left is ignored, unless the list also has the one to which this node moves now.
 fn apply_flags(
-    book: &mut AddressBook,
+    book: &mut ClusterBook,
     identity: &NodeIdentity,
     address: Option<&str>,
     list: Option<&Cluster>,
@@ -187,7 +187,7 @@ fn apply_flags(
     Ok(())
 }
 
-fn log_changes(former: &AddressBook, book: &AddressBook) {
+fn log_changes(former: &ClusterBook, book: &ClusterBook) {
     for (node, entry) in &book.entries {
         if former.entries.get(node).is_none_or(|known| known.address != entry.address) {
             info!("node {} is at {}", node.0, entry.address);
@@ -199,20 +199,20 @@ fn log_changes(former: &AddressBook, book: &AddressBook) {
     }
 }
 
-pub(super) fn store(data: &Path, book: &AddressBook) -> io::Result<()> {
+pub(super) fn store(data: &Path, book: &ClusterBook) -> io::Result<()> {
     let text = encode(book);
     let is_stored = fs::read_to_string(data.join(FILE)).is_ok_and(|stored| stored == text);
     if is_stored { Ok(()) } else { replace_file(data, FILE, &text) }
 }
 
-fn encode(book: &AddressBook) -> String {
+fn encode(book: &ClusterBook) -> String {
     with_checksum(format!("{}\nformat: {}\n{book}", FORMAT.title, FORMAT.newest))
 }
 
-fn decode(bytes: &[u8]) -> Result<AddressBook, String> {
+fn decode(bytes: &[u8]) -> Result<ClusterBook, String> {
     match FORMAT.verify(bytes) {
         Err(newer @ UnusableIdentity::Newer(..)) => Err(newer.to_string()),
-        body => body.ok().and_then(|body| AddressBook::parse(&body)).ok_or_else(|| {
+        body => body.ok().and_then(|body| ClusterBook::parse(&body)).ok_or_else(|| {
             "is damaged: delete it, and start the node with the present addresses in --cluster".to_owned()
         }),
     }

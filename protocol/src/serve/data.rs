@@ -8,7 +8,7 @@ use super::members::{self, LOCAL_NAME};
 use super::options::{DeviceArgs, FormatNodeArgs};
 use super::{addresses, incarnation, join};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
-use crate::stack::book::AddressBook;
+use crate::stack::book::ClusterBook;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
 use seedfast_node::__private::cluster::Cluster;
 use seedfast_node::__private::directory::{self, StorageKind};
@@ -158,7 +158,7 @@ impl NodeIdentity {
         &self,
         definition: &ProtocolDefinition,
         data: &Path,
-        book: Option<&AddressBook>,
+        book: Option<&ClusterBook>,
     ) -> Result<(), ExitError> {
         let NodeIdentity { cluster, node, serial, media, size, .. } = *self;
         directory::check_size(size, MIN_SIZE)?;

@@ -4,7 +4,7 @@
 //! and responses. Asking is optional. A node of 0.1.5 responds as to any malformed request.
 
 use super::members::member_at;
-use crate::stack::book::{AddressBook, parse_node};
+use crate::stack::book::{ClusterBook, parse_node};
 use seedfast_boundary::{ClusterId, PeerSet};
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use seedfast_node::__private::identity::field;
@@ -21,7 +21,7 @@ pub(crate) struct NodeIntroduction {
     /// The nodes that serve no clients.
     pub(crate) internal: PeerSet,
     /// It is `None` if the founders are the only nodes that the protocol can have.
-    pub(crate) book: Option<AddressBook>,
+    pub(crate) book: Option<ClusterBook>,
     pub(crate) shapes: TypeShapes,
 }
 
@@ -39,7 +39,7 @@ impl NodeIntroduction {
         let NodeIntroduction { cluster: ClusterId(cluster), name, founders, internal, book, shapes } = self;
         let name = name.as_ref().map(|name| format!("name: {name}\n")).unwrap_or_default();
         let internal: String = internal.iter().map(|node| format!("internal: {}\n", node.0)).collect();
-        let book = book.as_ref().map(AddressBook::to_string).unwrap_or_default();
+        let book = book.as_ref().map(ClusterBook::to_string).unwrap_or_default();
         format!("{TITLE}cluster: {cluster:032x}\n{name}founders: {founders}\n{internal}{book}\n{shapes}")
     }
 
@@ -54,7 +54,7 @@ impl NodeIntroduction {
                 .lines()
                 .filter_map(|line| parse_node(line.strip_prefix("internal: ")?))
                 .collect(),
-            book: AddressBook::parse(fields),
+            book: ClusterBook::parse(fields),
             shapes: shapes.parse().ok()?,
         })
     }

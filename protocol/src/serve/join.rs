@@ -11,7 +11,7 @@ use super::options::FormatNodeArgs;
 use crate::client::{ConnectFailure, NodeDialer};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::retry::ATTEMPT_TIMEOUT;
-use crate::stack::book::AddressBook;
+use crate::stack::book::ClusterBook;
 use clap::{ArgGroup, Args};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
@@ -86,7 +86,7 @@ impl JoinArgs {
 pub(super) fn prepare(
     definition: &ProtocolDefinition,
     options: &FormatNodeArgs,
-) -> Result<(NodeIdentity, AddressBook), ExitError> {
+) -> Result<(NodeIdentity, ClusterBook), ExitError> {
     let FormatNodeArgs { id, name, device, running, .. } = options;
     let origin = running.origin();
     check_declared(definition, origin)?;

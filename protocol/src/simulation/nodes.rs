@@ -8,7 +8,7 @@ use super::members::DecidedMembers;
 use super::sizes::SizeMeter;
 use crate::definition::InspectableProcess;
 use crate::log::DamageFilter;
-use crate::stack::book::AddressBook;
+use crate::stack::book::ClusterBook;
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, Now, ObservationKind, Output, PeerSet};
 use seedfast_sim::__private::FailureRecord;
@@ -69,7 +69,7 @@ pub(super) struct NodeRecord {
     pub(super) incarnation: u32,
     pub(super) lost_incarnations: u32,
     /// What its host has stored in the full stack.
-    pub(super) book: Option<AddressBook>,
+    pub(super) book: Option<ClusterBook>,
 }
 
 /// Where a node is in its incarnation.

@@ -22,7 +22,7 @@ use std::fmt;
 const MAX_FORMER: usize = 8;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AddressBook {
+pub(crate) struct ClusterBook {
     pub(crate) members: PeerSet,
     /// The version that the protocol gave the members.
     pub(crate) version: u64,
@@ -85,11 +85,11 @@ impl AddressEntry {
     }
 }
 
-impl AddressBook {
+impl ClusterBook {
     pub(crate) fn of_founders(addresses: impl Iterator<Item = (NodeId, String)>) -> Self {
         let entry = |(node, address)| (node, AddressEntry { address, ..AddressEntry::default() });
         let entries: BTreeMap<_, _> = addresses.map(entry).collect();
-        AddressBook { members: entries.keys().copied().collect(), version: 0, entries }
+        ClusterBook { members: entries.keys().copied().collect(), version: 0, entries }
     }
 
     /// Enters a node that was formatted for a running cluster.
@@ -105,7 +105,7 @@ impl AddressBook {
         }
     }
 
-    pub(crate) fn merge(&mut self, other: &AddressBook) {
+    pub(crate) fn merge(&mut self, other: &ClusterBook) {
         self.set_members(other.version, other.members);
         for (node, entry) in &other.entries {
             self.entries.entry(*node).or_insert_with(|| entry.clone()).merge(entry);
@@ -132,7 +132,7 @@ impl AddressBook {
             };
             entries.insert(node, entry);
         }
-        Some(AddressBook { members, version, entries })
+        Some(ClusterBook { members, version, entries })
     }
 }
 
@@ -148,7 +148,7 @@ fn parse_journal(word: &str) -> Option<JournalId> {
     Some(JournalId { origin, serial: u64::from_str_radix(serial, 16).ok()? })
 }
 
-impl fmt::Display for AddressBook {
+impl fmt::Display for ClusterBook {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "members: {}", self.version)?;
         self.members.iter().try_for_each(|NodeId(node)| write!(f, " {node}"))?;
@@ -169,8 +169,8 @@ impl fmt::Display for AddressBook {
 mod tests {
     use super::*;
 
-    fn book(text: &str) -> AddressBook {
-        AddressBook::parse(text).unwrap()
+    fn book(text: &str) -> ClusterBook {
+        ClusterBook::parse(text).unwrap()
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! transport keeps connecting to all members. So a member that was down gets the book from nodes of which it has no
 //! record, and a spare or a removed node gets it from the members. An idle cluster exchanges nothing.
 
-use super::book::AddressBook;
+use super::book::ClusterBook;
 use seedfast_boundary::{Duration, NodeId, PeerSet};
 use seedfast_runtime::__private::{MeshControl, PeerDirectory};
 use seedfast_runtime::runtime::Runtime;
@@ -25,8 +25,8 @@ struct SharedRoster<R: Runtime> {
     runtime: R,
     mesh: MeshControl<R>,
     me: NodeId,
-    book: RefCell<AddressBook>,
-    store: Box<dyn Fn(&AddressBook)>,
+    book: RefCell<ClusterBook>,
+    store: Box<dyn Fn(&ClusterBook)>,
     /// The peers that need an exchange which has not begun yet.
     due: Cell<PeerSet>,
     /// The peers for which a task makes exchanges.
@@ -41,8 +41,8 @@ impl<R: Runtime> NodeRoster<R> {
         runtime: &R,
         mesh: &Mesh<R>,
         me: NodeId,
-        book: AddressBook,
-        store: impl Fn(&AddressBook) + 'static,
+        book: ClusterBook,
+        store: impl Fn(&ClusterBook) + 'static,
     ) -> Self {
         NodeRoster(Rc::new(SharedRoster {
             runtime: runtime.clone(),
@@ -78,7 +78,7 @@ impl<R: Runtime> NodeRoster<R> {
         }
     }
 
-    fn update(&self, change: impl FnOnce(&mut AddressBook)) {
+    fn update(&self, change: impl FnOnce(&mut ClusterBook)) {
         let mut book = self.0.book.borrow_mut();
         let former = book.clone();
         change(&mut book);
@@ -142,7 +142,7 @@ impl<R: Runtime> NodeRoster<R> {
     fn merge(&self, bytes: &[u8]) {
         let SharedRoster { me, corrections, .. } = &*self.0;
         let text = str::from_utf8(bytes).ok().and_then(|text| text.strip_prefix(TITLE));
-        let Some(mut other) = text.and_then(AddressBook::parse) else { return };
+        let Some(mut other) = text.and_then(ClusterBook::parse) else { return };
         let stated = other.entries.remove(me).unwrap_or_default();
         self.update(|book| {
             book.merge(&other);

@@ -2,14 +2,14 @@
 
 use super::PEER_PORT;
 use crate::simulation::nodes::RunningNodes;
-use crate::stack::book::AddressBook;
+use crate::stack::book::ClusterBook;
 use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::NodeId;
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::transport::JournalId;
 
 /// Returns the journal and the book with which an incarnation starts.
-pub(super) fn load(nodes: &RunningNodes, config: &NodeConfig) -> (JournalId, AddressBook) {
+pub(super) fn load(nodes: &RunningNodes, config: &NodeConfig) -> (JournalId, ClusterBook) {
     let address = |node: NodeId| format!("{node}:{PEER_PORT}");
     let record = nodes.slot(config.node).record.borrow();
     let has_rejoined = config.origin == NodeOrigin::LostData;
@@ -20,7 +20,7 @@ pub(super) fn load(nodes: &RunningNodes, config: &NodeConfig) -> (JournalId, Add
     {
         return (journal, stored.clone());
     }
-    let mut book = AddressBook::of_founders(config.nodes.iter().map(|node| (node, address(node))));
+    let mut book = ClusterBook::of_founders(config.nodes.iter().map(|node| (node, address(node))));
     if config.origin == NodeOrigin::Founder {
         book.entries.entry(config.node).or_default().journal = Some(journal);
         return (journal, book);
