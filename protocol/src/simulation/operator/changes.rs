@@ -12,27 +12,27 @@ pub(super) const MAX_OUTCOMES: usize = 64;
 
 /// It removes some nodes, and adds others.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) struct MemberChange {
+pub(super) struct MemberUpdate {
     pub(super) adds: PeerSet,
     pub(super) removes: PeerSet,
 }
 
-impl MemberChange {
+impl MemberUpdate {
     pub(super) fn adding(nodes: PeerSet) -> Self {
-        MemberChange { adds: nodes, removes: PeerSet::EMPTY }
+        MemberUpdate { adds: nodes, removes: PeerSet::EMPTY }
     }
 
     pub(super) fn removing(nodes: PeerSet) -> Self {
-        MemberChange { adds: PeerSet::EMPTY, removes: nodes }
+        MemberUpdate { adds: PeerSet::EMPTY, removes: nodes }
     }
 
     /// Returns the change after which, of the `candidates`, exactly these are members.
     pub(super) fn setting(members: PeerSet, candidates: PeerSet) -> Self {
-        MemberChange { adds: members.and(candidates), removes: candidates.and_not(members) }
+        MemberUpdate { adds: members.and(candidates), removes: candidates.and_not(members) }
     }
 
     pub(super) fn with(self, other: Self) -> Self {
-        MemberChange { adds: self.adds.or(other.adds), removes: self.removes.or(other.removes) }
+        MemberUpdate { adds: self.adds.or(other.adds), removes: self.removes.or(other.removes) }
     }
 
     pub(super) fn nodes(self) -> PeerSet {
@@ -53,7 +53,7 @@ impl MemberChange {
 }
 
 /// Returns the present members, and all that any sequence of these changes makes of them.
-pub(super) fn outcomes(present: PeerSet, changes: &[MemberChange]) -> Vec<PeerSet> {
+pub(super) fn outcomes(present: PeerSet, changes: &[MemberUpdate]) -> Vec<PeerSet> {
     let mut found = vec![present];
     let mut next = 0;
     while let Some(&members) = found.get(next) {

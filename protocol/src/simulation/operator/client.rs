@@ -1,6 +1,6 @@
 //! The client with which the operator sends its requests. Unlike those of a workload, it has several at a time.
 
-use super::changes::MemberChange;
+use super::changes::MemberUpdate;
 use super::{ActionScope, OperatorRequest, OperatorSpec, RequestPurpose};
 use crate::retry::{AttemptFailure, RequestAttempts};
 use crate::simulation::RequestId;
@@ -27,27 +27,27 @@ const REQUESTS_PER_TIMEOUT: u64 = 4;
 pub(super) enum OperatorGoal {
     Action(RequestPurpose, PeerSet),
     /// A change that is requested once.
-    Attempt(MemberChange),
+    Attempt(MemberUpdate),
     /// A change that is requested until it holds.
-    Change(MemberChange),
+    Change(MemberUpdate),
     /// The changes that replace a node without a disk. No other change interrupts them.
-    Replacement(MemberChange, Option<MemberChange>),
+    Replacement(MemberUpdate, Option<MemberUpdate>),
 }
 
 impl OperatorGoal {
-    fn change(self) -> Option<MemberChange> {
+    fn change(self) -> Option<MemberUpdate> {
         match self {
             Self::Action(..) => None,
             Self::Attempt(change) | Self::Change(change) | Self::Replacement(change, _) => Some(change),
         }
     }
 
-    fn awaited(self) -> Option<MemberChange> {
+    fn awaited(self) -> Option<MemberUpdate> {
         self.change().filter(|_| !matches!(self, Self::Attempt(_)))
     }
 
     /// Returns how it may change the members. The second step of a replacement never comes without the first.
-    pub(super) fn effects(self) -> impl Iterator<Item = MemberChange> {
+    pub(super) fn effects(self) -> impl Iterator<Item = MemberUpdate> {
         let both =
             if let Self::Replacement(first, Some(second)) = self { Some(first.with(second)) } else { None };
         self.change().into_iter().chain(both)
@@ -80,7 +80,7 @@ struct OperatorCall {
 /// An attempt that may still change the members.
 struct DoubtfulChange {
     sequence: u64,
-    change: MemberChange,
+    change: MemberUpdate,
     /// Whether it has a result. That may only mean that the change was accepted.
     is_completed: bool,
 }
@@ -162,14 +162,14 @@ impl OperatorClient {
     }
 
     /// Whether a replacement that is under way concerns a node of this change.
-    pub(super) fn is_replacing(&self, change: MemberChange) -> bool {
+    pub(super) fn is_replacing(&self, change: MemberUpdate) -> bool {
         let replacements =
             self.tasks.iter().filter(|task| matches!(task.goal, OperatorGoal::Replacement(..)));
         replacements.flat_map(|task| task.goal.effects()).any(|own| own.overlaps(change))
     }
 
     /// Returns the changes that are pending or in doubt.
-    pub(super) fn open_changes(&self) -> Vec<MemberChange> {
+    pub(super) fn open_changes(&self) -> Vec<MemberUpdate> {
         let pending = self.tasks.iter().flat_map(|task| task.goal.effects());
         let mut distinct = Vec::new();
         for change in pending.chain(self.doubts.iter().map(|doubt| doubt.change)) {
@@ -183,7 +183,7 @@ impl OperatorClient {
     /// Drops all goals that need not be reached after the faults.
     pub(super) fn healed(&mut self, members: PeerSet, unfit: PeerSet) {
         // A protocol may wait forever for an unfit node to catch up, and refuse other changes meanwhile.
-        let needs_unfit = |change: MemberChange| !change.adds.and_not(members).and(unfit).is_empty();
+        let needs_unfit = |change: MemberUpdate| !change.adds.and_not(members).and(unfit).is_empty();
         let is_blocked = self.open_changes().into_iter().any(needs_unfit);
         self.tasks.retain(|task| !is_blocked && task.goal.awaited().is_some());
     }
@@ -205,8 +205,8 @@ impl OperatorClient {
             ClientInput::Start { .. } | ClientInput::Timer { .. } => {}
         }
         // Of two contrary changes that were accepted, either may still follow the other.
-        let doubted: Vec<MemberChange> = self.doubts.iter().map(|doubt| doubt.change).collect();
-        let is_settled = |change: MemberChange| {
+        let doubted: Vec<MemberUpdate> = self.doubts.iter().map(|doubt| doubt.change).collect();
+        let is_settled = |change: MemberUpdate| {
             doubted.iter().all(|other| !other.overlaps(change) || other.holds_in(view.members))
         };
         self.doubts.retain(|doubt| !(doubt.is_completed && is_settled(doubt.change)));

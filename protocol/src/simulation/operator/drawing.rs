@@ -161,7 +161,7 @@ impl<S> Protocol<S> {
 }
 
 #[derive(Clone, Copy)]
-enum DrawnOperation {
+enum OperatorChoice {
     Change,
     Action,
     Switch,
@@ -213,14 +213,14 @@ impl OperationsDraft<'_> {
         let has_losses = !self.exposed.is_empty();
         let changes = self.draw.one_of(if has_losses { &[0, 0, 1, 3] } else { &[1, 4, 4, 8] });
         let weights = [
-            (DrawnOperation::Change, self.operator.is_some_and(OperatorSpec::changes_members), changes),
+            (OperatorChoice::Change, self.operator.is_some_and(OperatorSpec::changes_members), changes),
             (
-                DrawnOperation::Action,
+                OperatorChoice::Action,
                 self.operator.is_some_and(|operator| operator.actions().next().is_some()),
                 self.draw.one_of(&[0, 1, 1, 4]),
             ),
-            (DrawnOperation::Switch, self.candidates != self.members, self.draw.one_of(&[0, 1])),
-            (DrawnOperation::DiskLoss, has_losses, 1),
+            (OperatorChoice::Switch, self.candidates != self.members, self.draw.one_of(&[0, 1])),
+            (OperatorChoice::DiskLoss, has_losses, 1),
         ];
         let mixture: Vec<_> = weights
             .iter()
@@ -232,10 +232,10 @@ impl OperationsDraft<'_> {
         let mut at = window.start + (self.draw.between(0, window.end / 2) >> self.draw.one_of(&[0, 0, 1, 6]));
         while at < window.end && !mixture.is_empty() {
             match self.draw.one_of(&mixture) {
-                DrawnOperation::Change => self.add_change(at),
-                DrawnOperation::Action => self.action().map(|step| self.add_step(at, step)),
-                DrawnOperation::Switch => self.add_switch(at),
-                DrawnOperation::DiskLoss => self.add_disk_loss(at).map(|delay| at += delay),
+                OperatorChoice::Change => self.add_change(at),
+                OperatorChoice::Action => self.action().map(|step| self.add_step(at, step)),
+                OperatorChoice::Switch => self.add_switch(at),
+                OperatorChoice::DiskLoss => self.add_disk_loss(at).map(|delay| at += delay),
             };
             self.history.push((at, self.members));
             at += self.draw.between(1, 2 * mean);

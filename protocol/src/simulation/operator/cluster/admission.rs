@@ -3,7 +3,7 @@
 //! What is withheld changes nothing but a count, so a plan that lists only the rest has the same run.
 
 use super::{OperatedCluster, OperatingRules};
-use crate::simulation::operator::changes::{MAX_OUTCOMES, MemberChange, outcomes};
+use crate::simulation::operator::changes::{MAX_OUTCOMES, MemberUpdate, outcomes};
 use crate::simulation::operator::client::{OperatorClient, OperatorGoal};
 use crate::simulation::operator::{ActionScope, RequestPurpose};
 use seedfast_boundary::{NodeId, PeerSet};
@@ -85,7 +85,7 @@ impl OperatedCluster {
     fn may_request(&self, goal: OperatorGoal) -> bool {
         let Some(client) = &self.client else { return false };
         let barred = if client.spec.reuses_ids { self.destroyed } else { self.destroyed.or(self.dismissed) };
-        let is_valid = |change: MemberChange| {
+        let is_valid = |change: MemberUpdate| {
             change.nodes().and_not(self.rules.candidates).is_empty()
                 && change.adds.and(barred).is_empty()
                 && !client.is_replacing(change)
@@ -120,10 +120,10 @@ impl OperatedCluster {
                 self.pursue(OperatorGoal::Action(RequestPurpose::Action(name, scope), nodes), server, 0);
                 return Some(format!("times `{name}`"));
             }
-            OperatorVerb::Add => (MemberChange::adding(nodes), "additions"),
-            OperatorVerb::Remove => (MemberChange::removing(nodes), "removals"),
+            OperatorVerb::Add => (MemberUpdate::adding(nodes), "additions"),
+            OperatorVerb::Remove => (MemberUpdate::removing(nodes), "removals"),
             OperatorVerb::SetMembers => {
-                (MemberChange::setting(nodes, self.rules.candidates), "sets of members")
+                (MemberUpdate::setting(nodes, self.rules.candidates), "sets of members")
             }
         };
         // A change that holds already is sent only to interrupt its contrary, or as a deliberate repetition.
@@ -215,7 +215,7 @@ impl OperatedCluster {
         let mut goals = Vec::new();
         for spare in free.and_not(self.dismissed).iter().chain(free.and(self.dismissed).iter()) {
             let (add, remove) =
-                (MemberChange::adding(PeerSet::one(spare)), MemberChange::removing(PeerSet::one(node)));
+                (MemberUpdate::adding(PeerSet::one(spare)), MemberUpdate::removing(PeerSet::one(node)));
             if !self.takes_sets() {
                 let (first, second) = if self.rules.removes_first { (remove, add) } else { (add, remove) };
                 goals.extend([
@@ -224,7 +224,7 @@ impl OperatedCluster {
                 ]);
             } else if candidates.contains(node) {
                 goals.push(OperatorGoal::Replacement(
-                    MemberChange::setting(members.without(node).with(spare), candidates),
+                    MemberUpdate::setting(members.without(node).with(spare), candidates),
                     None,
                 ));
             }
