@@ -129,6 +129,13 @@ impl Streams {
             self.entries.remove(&key);
             return self.reset(key);
         }
+        // A probe begins where the acknowledgements end. If that is beyond what has arrived here, an earlier incarnation
+        // sent them, and a late copy of the first chunk has opened the stream again. TCP's sequence numbers reveal that.
+        if chunk.has(flag::PROBE) && chunk.at > entry.pipe.received() {
+            entry.pipe.broken = true;
+            entry.wake();
+            return self.reset(key);
+        }
         let (opening, confirmed) = (entry.pipe.opening, entry.pipe.confirmed);
         if entry.pipe.arrive(&chunk, now) {
             entry.refused = opening && entry.pipe.broken;
@@ -282,4 +289,20 @@ impl Streams {
         let pipe = &entry.pipe;
         pipe.broken && !(entry.owned && pipe.confirmed) || !entry.owned && pipe.ended && pipe.end_acknowledged
     }
+}
+
+#[test]
+fn a_stream_that_a_late_copy_has_opened_again_is_reset() {
+    let (mut streams, choices, now) = (Streams::default(), Choices::new(), Instant::from_nanos(0));
+    streams.listeners.insert(7, Listening::default());
+    let resets = [(flag::OPEN, 0), (0, 80), (flag::PROBE, 0), (flag::PROBE, 80)].map(|(flags, at)| {
+        let mut bytes = Vec::new();
+        StreamChunk { flags, port: 7, stream: 1, at, ..StreamChunk::default() }.encode(&mut bytes);
+        streams.arrive(Path::In, &bytes, now, &choices);
+        let mut is_reset = false;
+        streams
+            .flush(now, &choices, |_, sent| is_reset |= StreamChunk::decode(&sent).unwrap().has(flag::RESET));
+        is_reset
+    });
+    assert_eq!(resets, [false, false, false, true]);
 }
