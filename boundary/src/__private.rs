@@ -47,6 +47,8 @@ pub fn is_describing(out: &Outbox) -> bool {
 pub enum HostNote {
     /// A message has a valid checksum, and is no value of its type.
     Undecodable { from: NodeId, why: String },
+    /// In a replay: the encoding of an observed value, and its JSON or the reason why it has none.
+    Event(crate::Buffer, Result<String, String>),
     /// A log begins to read its device. The function returns the shapes of its types as text.
     LogOpened(fn() -> String),
     /// That log has decoded all that it stores, and has written no value yet.

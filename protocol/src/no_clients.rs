@@ -27,6 +27,10 @@ impl<T: TypedProcess + 'static> Protocol<NoClients<T>> {
 impl<T: TypedProcess> TypedProcess for NoClients<T> {
     type Message = T::Message;
 
+    fn describe_message(message: &T::Message) -> Option<String> {
+        T::describe_message(message)
+    }
+
     fn start(&mut self, _: &Start, _: &mut Context<'_, Self>) {
         match self.0 {}
     }

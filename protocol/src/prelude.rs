@@ -11,8 +11,8 @@ pub use std::process::ExitCode;
 #[cfg(feature = "sim")]
 pub use {
     crate::simulation::{
-        ClientWorkload, ClusterState, CostBudget, ObservedEvent, Operator, ReferenceModel, RequestDraw,
-        RequestId, Returned, StateJudge, TxnStep,
+        ClientWorkload, ClusterState, CostBudget, DirectedCluster, ObservedEvent, Operator, ReferenceModel,
+        RequestDraw, RequestId, Returned, StateJudge, TxnStep,
     },
     seedfast_harness::assumptions::{LastingFault, NodeLimit},
     seedfast_harness::checkers::ConsistencyModel,

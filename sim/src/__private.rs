@@ -27,6 +27,7 @@ pub use crate::requests::{
     Conversation, FAULT_AT_REQUEST, KEY_MARK, NO_RECOVERY, NO_TIMEOUT, RequestDeviation, RequestFault,
     RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
 };
+pub use crate::strike::directed::DirectedStep;
 pub use crate::strike::operator::{OperatorStep, OperatorVerb, OperatorWork};
 pub use crate::strike::sentence::{AT_DEADLINE, reset_sentence, strike_sentence, with_reasons};
 pub use crate::strike::triggers::{
@@ -43,6 +44,7 @@ pub use crate::trace::codec::notices::{KernelNotice, KillCause, NOTICE, VIOLATIO
 pub use crate::trace::codec::places::{SwitchPlace, SwitchPlacePart};
 pub use crate::trees::{BTreeMap, BTreeSet, TreeEntry};
 pub use crate::world::boot::{continue_boot, wake_all_nodes};
+pub use crate::world::directed::{ArrivingMessage, LiveRecord, LiveRun, catch_script};
 pub use crate::world::run::{PlanRun, begin_boot, run_booted, run_plan};
 pub use crate::world::steps::{begin_booted, begin_run, run_before, run_rest};
 pub use crate::world::{with_described_writes, with_new_behaviours, with_state_changes};

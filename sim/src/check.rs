@@ -10,7 +10,7 @@ use crate::trace::codec::commands::{CommandReceiver, command_mistake};
 use seedfast_boundary::Duration;
 
 /// A year, the maximum of any time in a schedule, so that no sum of times overflows.
-const LONGEST: u64 = 366 * 86_400 * 1_000_000_000;
+pub(crate) const LONGEST: u64 = 366 * 86_400 * 1_000_000_000;
 /// Maximum number of nodes and clients together.
 const MAX_ENDPOINTS: usize = 64;
 /// Certainty, in parts per million.
@@ -91,7 +91,7 @@ impl RunSchedule {
         Ok(())
     }
 
-    fn check_fault(&self, fault: &RunFault) -> Checked {
+    pub(crate) fn check_fault(&self, fault: &RunFault) -> Checked {
         if let Some(Target::Node(node)) = fault.target() {
             self.check_node(node)?;
         }
@@ -171,6 +171,7 @@ impl RunSchedule {
         bounded("lasts", strike.lasts().unwrap_or_default())?;
         bounded("delay", strike.moment.as_ref().map_or(0, |moment| moment.delay))?;
         match &strike.effect {
+            StrikeEffect::Directed(step) => step.check(self.clients)?,
             StrikeEffect::SlowThreads { delay, .. } => bounded("delay", *delay)?,
             StrikeEffect::Late { messages, delay, .. } => {
                 bounded("delay", *delay)?;

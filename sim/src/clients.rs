@@ -200,6 +200,12 @@ impl ClientModel {
         self.stream((endpoint, n), id, connection, payload, network, cx);
     }
 
+    /// Whether a client is connected to an incarnation that has ended, and has not received that yet.
+    pub(crate) fn has_broken_connection(&self, c: usize, n: usize) -> bool {
+        let index = (self.clients[c].connected[n] as usize).checked_sub(1);
+        index.is_some_and(|index| !self.connections[index].node_open)
+    }
+
     fn connect(&mut self, c: usize, n: usize) -> u64 {
         if self.clients[c].connected[n] == 0 {
             self.connections.push(ClientConnection {

@@ -269,6 +269,7 @@ impl NetworkModel {
         let (effect, why) = match self.interceptor.intercept(link, id, kind, cx.now()) {
             Some(Interception::Lost) => (Effect::Lost, stop::CUT),
             Some(Interception::Delayed) => (Effect::Late, stop::CLOGGED),
+            None if self.interceptor.detained.contains_key(&id) => (Effect::Clogged, stop::CLOGGED),
             None if self.is_cut(from, to, cx.now()) => (Effect::PartitionStopped, stop::CUT),
             None if self.links[link].is_clogged() => (Effect::Clogged, stop::CLOGGED),
             None => return Ok(()),
@@ -283,6 +284,24 @@ impl NetworkModel {
             let link = self.link(from, to);
             self.links[link].intercept();
             self.interceptor.await_message(link, skip, delay);
+        }
+    }
+
+    /// Holds one message when it arrives, until it is [released](Self::release).
+    pub(crate) fn detain(&mut self, from: usize, to: usize, id: u64) {
+        let link = self.link(from, to);
+        self.links[link].intercept();
+        self.interceptor.detained.entry(id).or_default();
+    }
+
+    /// Lets a detained message arrive now, or drops it.
+    pub(crate) fn release(&mut self, id: u64, is_dropped: bool, cx: &mut WorldContext) {
+        for message in self.interceptor.detained.remove(&id).unwrap_or_default() {
+            if is_dropped {
+                record_stop(id, Effect::Lost, stop::CUT, cx);
+            } else {
+                cx.timeline.push(cx.now(), QueuedEvent::Deliver(message));
+            }
         }
     }
 
@@ -337,9 +356,14 @@ impl NetworkModel {
 
     /// Holds an arrival back until its delay is over, or until its link is no longer clogged.
     pub(crate) fn hold(&mut self, from: usize, to: usize, arrival: QueuedEvent, cx: &mut WorldContext) {
-        match self.interceptor.take_release() {
-            Some(at) => cx.timeline.push(at, arrival),
-            None => self.held.push((self.link(from, to), arrival)),
+        match (self.interceptor.take_release(), arrival) {
+            (Some(at), arrival) => cx.timeline.push(at, arrival),
+            (None, QueuedEvent::Deliver(message))
+                if let Some(copies) = self.interceptor.detained.get_mut(&message.id) =>
+            {
+                copies.push(message)
+            }
+            (None, arrival) => self.held.push((self.link(from, to), arrival)),
         }
     }
 

@@ -24,6 +24,7 @@
 
 mod aimed;
 pub(crate) mod boot;
+pub(crate) mod directed;
 mod events;
 mod outputs;
 pub(crate) mod run;

@@ -84,6 +84,11 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
     }
 }
 
+/// Returns the sequence number with which a response begins.
+pub fn sequence_of(response: &[u8]) -> Option<u64> {
+    postcard::from_bytes(intact(response)?).ok()
+}
+
 /// Returns the bytes before a valid checksum.
 #[inline]
 fn intact(bytes: &[u8]) -> Option<&[u8]> {

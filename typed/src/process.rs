@@ -219,7 +219,14 @@ impl<P: TypedProcess> Context<'_, P> {
     /// it before the effect. In production `event` is not called.
     pub fn observe<T: Serialize>(&mut self, event: impl FnOnce() -> T) {
         if self.out.observing() {
-            let bytes = encode(&event(), self.out.buffer());
+            let event = event();
+            let bytes = encode(&event, self.out.buffer());
+            // The encoding has no names, so only the code that has the type can produce JSON.
+            #[cfg(feature = "json")]
+            if seedfast_boundary::__private::is_describing(self.out) {
+                let json = serde_json::to_string(&event).map_err(|error| error.to_string());
+                note(self.out, HostNote::Event(bytes.clone(), json));
+            }
             self.out.push(Output::Observe { kind: ObservationKind(0), bytes });
         }
     }

@@ -315,7 +315,7 @@ fn check(scenario: &'static dyn Scenario, seed: u64, plan: &RunPlan) -> Result<O
 }
 
 /// Formats the result of a run.
-fn summary(
+pub(crate) fn summary(
     case: &ReplayTarget,
     options: &ReplayArgs,
     replayed: &Replayed,

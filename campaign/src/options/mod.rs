@@ -29,7 +29,7 @@ pub struct ReplayArgs {
     /// Write the clients' history in Jepsen's shape: as JSON lines, or as EDN for Elle if FILE ends in .edn
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
-    /// Write the protocol's trace, one JSON object a line
+    /// Write what the nodes observe and log, one JSON object a line
     #[arg(long, value_name = "FILE")]
     pub events: Option<PathBuf>,
     /// Write the traffic of programs, for Wireshark

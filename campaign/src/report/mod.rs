@@ -120,7 +120,7 @@ fn how_to_replay(scenario: &str, seed: u64, paint: Paint, again: ReplayHint<'_>)
 }
 
 /// Returns the usual causes of differences between two runs.
-fn suspects(origin: Option<Origin>) -> String {
+pub(crate) fn suspects(origin: Option<Origin>) -> String {
     const USUAL: &str =
         "thread_rng, the order of a HashMap, Instant::now, an address, a static, the environment";
     const SEEDED: &str = "  for a library in a `Protocol`, enable the feature `seeded-std` of seedfast-protocol: on Linux, \

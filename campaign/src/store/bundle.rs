@@ -249,6 +249,7 @@ impl Bundle {
     /// Reads a bundle that has to record a failure, and returns it with the kind.
     pub(crate) fn read_failure(path: &Path) -> Result<(Self, FailureKind), UserError> {
         let bundle = Bundle::read(path)?;
+        bundle.check_variable(path)?;
         let file = path.display();
         let invalid =
             |why| UserError::new(format!("{file}: its plan cannot be run: {why}; correct it by hand"));

@@ -8,7 +8,7 @@ use crate::run::execute;
 use crate::run::failure_kind::FailureKind;
 use crate::store::bundle::{Bundle, SavedVerdict};
 use crate::store::{scenario_files, scenarios};
-use seedfast_sim::__private::RunPlan;
+use seedfast_sim::__private::{PlanKey, RunPlan};
 use seedfast_sim::Scenario;
 use std::path::Path;
 
@@ -25,6 +25,23 @@ impl ReplayTarget {
     /// Returns the kind of failure that the bundle is about.
     pub(crate) fn kind(&self) -> Option<FailureKind> {
         self.bundle.as_ref().filter(|bundle| !bundle.is_edited())?.kind()
+    }
+}
+
+impl Bundle {
+    fn is_directed(&self) -> bool {
+        self.run_plan().has(&PlanKey::Directed)
+    }
+
+    /// Checks that variations of the run can be judged. Those of a directed test would lack its conditions and assertions.
+    pub(super) fn check_variable(&self, path: &Path) -> Result<(), UserError> {
+        if !self.is_directed() {
+            return Ok(());
+        }
+        Err(UserError::new(format!(
+            "{} is from a directed test, whose run cannot be varied: use `replay` or `show`, or run the test",
+            path.display()
+        )))
     }
 }
 
@@ -65,6 +82,9 @@ pub(crate) fn find(
         Some(_) => UserError::new(format!("which seed of {what}? write: {command} {what} SEED")),
         None => problem,
     })?;
+    if !["replay", "show"].contains(&command) {
+        bundle.check_variable(path)?;
+    }
     of_bundle(scenarios::of_bundle(scenarios, &bundle)?, bundle, what)
 }
 
@@ -109,6 +129,9 @@ pub(crate) fn warn(scenario: &dyn Scenario, bundle: &Bundle, console: &mut Conso
             "warning: the bundle was edited after it was written (its scenario, seed or plan), so its recorded \
              verdict no longer applies: this replay uses the edited contents\n",
         );
+    }
+    if bundle.is_directed() {
+        console.note("note: this repeats the steps and any failed assertion of a directed test; to check a fix, run the test\n");
     }
     [of_build, of_files, of_values].concat()
 }

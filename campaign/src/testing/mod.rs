@@ -26,6 +26,7 @@
 
 mod cargo;
 mod commands;
+pub(crate) mod directed;
 mod exploration;
 
 pub use exploration::ExplorationCheck;

@@ -125,7 +125,10 @@ impl HostedProcess {
                 self.members = (members, version);
                 self.roster.set_members(version, members);
             }
-            HostNote::Members { .. } | HostNote::LogOpened(_) | HostNote::Record { .. } => {}
+            HostNote::Members { .. }
+            | HostNote::LogOpened(_)
+            | HostNote::Event(..)
+            | HostNote::Record { .. } => {}
         }
     }
 }

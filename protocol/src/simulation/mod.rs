@@ -4,6 +4,8 @@ mod assumptions;
 mod builder;
 mod clients;
 mod costs;
+mod directed;
+mod export;
 mod failover;
 mod full_stack;
 pub(crate) mod host;
@@ -24,6 +26,7 @@ mod workload;
 
 pub use builder::PendingDeadline;
 pub use costs::CostBudget;
+pub use directed::{DirectedCluster, DirectedTest, IntoNodeId, MessageHold, ScriptedRequest};
 pub use judges::{IntoVerdict, ObservedEvent, StateJudge};
 pub use nodes::ClusterState;
 pub use operator::Operator;

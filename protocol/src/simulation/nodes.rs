@@ -1,6 +1,8 @@
 //! Shares the processes of a run between their host, which runs them, and the judges, which read their state.
 
 use super::ObservedEvent;
+use super::directed::ScriptInbox;
+use super::export::EventExport;
 use super::full_stack::InnerTurns;
 use super::host::LibraryHost;
 use super::judges::RunningJudge;
@@ -104,6 +106,10 @@ pub(super) struct RunningNodes {
     /// The first failure within a turn, which cannot return one.
     pub(super) failure: OnceCell<FailureRecord>,
     pub(super) inner: RefCell<InnerTurns>,
+    /// Present in the run of a directed test.
+    pub(super) script: OnceCell<RefCell<ScriptInbox>>,
+    /// Present if the events are exported.
+    pub(super) export: OnceCell<RefCell<EventExport>>,
 }
 
 impl RunningNodes {

@@ -2,6 +2,7 @@
 
 use super::clients::ClientsSetup;
 use super::costs::CostJudge;
+use super::directed::ScriptInbox;
 use super::full_stack::ClientLinks;
 use super::host::LibraryHost;
 use super::judges::RunningJudge;
@@ -182,17 +183,21 @@ impl<S> Scenario for Protocol<S> {
     }
 
     fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        LibraryHost::around(seed, |host| self.hosted_scene(plan, seed, host))
+        Ok(Box::new(self.protocol_scene(plan, seed)?))
     }
 }
 
 impl<S> Protocol<S> {
+    pub(super) fn protocol_scene(&self, plan: &RunPlan, seed: u64) -> Result<ProtocolScene, String> {
+        LibraryHost::around(seed, |host| self.hosted_scene(plan, seed, host))
+    }
+
     fn hosted_scene(
         &self,
         plan: &RunPlan,
         seed: u64,
         host: Rc<LibraryHost>,
-    ) -> Result<Box<dyn Scene>, String> {
+    ) -> Result<ProtocolScene, String> {
         let spec = &self.simulation;
         let all = plan.schedule().nodes;
         let founders = plan.get(&PlanKey::Founders).map_or(all, |founders| founders.min(all.into()) as u8);
@@ -224,7 +229,12 @@ impl<S> Protocol<S> {
         let linked_clients = if phases.is_full_stack { plan.schedule().clients } else { 0 };
         let operated = self.operated_cluster(plan, phases, &running)?;
         let operator = operated.as_ref().and_then(|cluster| cluster.client_id());
-        let workers = operator.map_or(plan.schedule().clients, |id| id.0);
+        let script =
+            plan.schedule().clients.checked_sub(1).filter(|_| plan.has(&PlanKey::Directed)).map(ClientId);
+        if let Some(client) = script {
+            running.script.get_or_init(|| ScriptInbox::new(client).into());
+        }
+        let workers = script.or(operator).map_or(plan.schedule().clients, |id| id.0);
         let clients = spec.clients.as_ref().filter(|_| workers > 0).map(|clients| {
             let drawn = number(plan, PlanKey::OperationsDrawn)
                 .min(clients.operations.saturating_mul(phases.operations_factor));
@@ -241,7 +251,7 @@ impl<S> Protocol<S> {
                 sizes: running.sizes.clone(),
             })
         });
-        Ok(Box::new(ProtocolScene {
+        Ok(ProtocolScene {
             observer,
             has_line_judges: !spec.processes.judges.is_empty(),
             has_own_judge: spec.has_own_judge,
@@ -272,6 +282,6 @@ impl<S> Protocol<S> {
             healed: None,
             failures: Vec::new(),
             costs: CostJudge::of_run(spec, &phases)?,
-        }))
+        })
     }
 }

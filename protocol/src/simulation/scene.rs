@@ -187,6 +187,9 @@ impl Scene for ProtocolScene {
     }
 
     fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
+        if let Some(script) = self.running.script.get().filter(|script| script.borrow().client == client) {
+            return script.borrow_mut().receive(input);
+        }
         if let Some((cluster, clients)) = self.operated.as_ref().zip(self.clients.as_mut()) {
             // During the faults they also try former members, as clients with an outdated list do.
             let decided = self.running.decided.borrow();
@@ -211,6 +214,12 @@ impl Scene for ProtocolScene {
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
+        if let Some(script) = self.running.script.get() {
+            script.borrow_mut().observe(seen);
+        }
+        if let Some(export) = self.running.export.get() {
+            export.borrow_mut().observe(seen);
+        }
         if seen.kind != TYPED_EVENT {
             if self.has_line_judges && self.operated.is_some() {
                 self.excuse_impaired();
@@ -252,7 +261,10 @@ impl Scene for ProtocolScene {
         self.verdict_of_turns()
     }
 
-    fn lifecycle(&mut self, _: Instant, node: NodeId, incarnation: Incarnation, up: bool) {
+    fn lifecycle(&mut self, at: Instant, node: NodeId, incarnation: Incarnation, up: bool) {
+        if let Some(export) = self.running.export.get() {
+            export.borrow_mut().lifecycle(at, node, incarnation, up);
+        }
         self.running.slot(node).record.borrow_mut().incarnation = incarnation.0;
         if !up {
             self.running.stop(node);
@@ -308,6 +320,12 @@ impl Scene for ProtocolScene {
 
     fn struck(&mut self, _: Instant, strike: &PlannedStrike) {
         self.observer.strikes.struck(strike);
+        if let StrikeEffect::Directed(step) = &strike.effect
+            && let Some(Violation { invariant, what }) = step.violation()
+        {
+            // The world ends the run, and this adds the states to its report.
+            _ = self.fail(Some(FailureRecord::new(&invariant, what)));
+        }
     }
 
     fn healed(&mut self, at: Instant) {
@@ -350,6 +368,8 @@ impl Scene for ProtocolScene {
         self.costs.is_left_out = self.is_full_stack() || self.has_small_limits;
         // What an operator or a lost disk causes is no cost of the requests.
         self.costs.is_left_out |= self.operated.as_ref().is_some_and(OperatedCluster::has_intervened);
+        // A budget is stated for the length and the requests of a seed.
+        self.costs.is_left_out |= self.running.script.get().is_some();
         self.costs.traffic = traffic;
     }
 
@@ -413,6 +433,14 @@ impl Scene for ProtocolScene {
         self.costs.evidence(evidence);
         // It comes last, because it removes the warnings that are allowed.
         self.observer.evidence(evidence);
+    }
+
+    fn collect_events(&mut self) {
+        self.running.export.get_or_init(Default::default);
+    }
+
+    fn events(&self) -> String {
+        self.running.export.get().map(|export| export.borrow().lines.clone()).unwrap_or_default()
     }
 
     fn history(&self) -> String {

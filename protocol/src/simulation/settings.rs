@@ -54,22 +54,32 @@ impl<S> Protocol<S> {
         {
             return None;
         }
-        let deployed = pins.deployed.get_or_init(|| {
+
+        let mut plan = self.deployed().drawn_plan(seed);
+        self.set_deployed(&mut plan);
+        Some(plan)
+    }
+
+    /// Returns the protocol with the deployed values of all settings that are not pinned.
+    pub(super) fn deployed(&self) -> &Protocol<()> {
+        self.simulation.pins.deployed.get_or_init(|| {
             let mut deployed = self.retyped();
             for (name, setting) in &self.definition.settings {
                 deployed.simulation.pins.values.entry(name).or_insert(setting.default);
             }
             Box::new(deployed)
-        });
-        let mut plan = deployed.drawn_plan(seed);
+        })
+    }
+
+    /// Gives a plan the deployed settings.
+    pub(super) fn set_deployed(&self, plan: &mut RunPlan) {
         plan.set(PlanKey::DeployedSettings, 1);
         // The user's deadlines were chosen for the simulated ranges.
-        let longest = deployed.timers().longest();
+        let longest = self.deployed().timers().longest();
         if longest > self.timers().longest() {
             let drawn = plan.get(&PlanKey::GraceMillis).unwrap_or_default();
             plan.set(PlanKey::GraceMillis, drawn + TIMEOUTS_PER_RECOVERY * longest / MILLI);
         }
-        Some(plan)
     }
 
     /// Returns the protocol under another name, with some settings pinned.

@@ -48,6 +48,11 @@ impl WatchedProcess {
                 let what = format!("{} has dropped an intact message of {from}, which {why}", self.node);
                 self.nodes.fail(self.node, FailureRecord::new("undecodable message", what));
             }
+            HostNote::Event(bytes, json) => {
+                if let Some(export) = self.nodes.export.get() {
+                    export.borrow_mut().describe(self.node, (bytes, json));
+                }
+            }
             HostNote::Record { bytes, limit } => {
                 self.measure(SizedItem::Record, bytes as usize, limit as usize)
             }

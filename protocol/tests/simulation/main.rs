@@ -5,6 +5,7 @@ mod assumptions;
 mod commands;
 mod committee;
 mod costs;
+mod directed;
 mod edits;
 mod gossip;
 mod judges;

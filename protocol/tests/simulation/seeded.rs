@@ -55,6 +55,21 @@ mod seeded_std {
     }
 
     #[test]
+    fn a_directed_test_replays() {
+        use crate::directed::failures::{fails, replays};
+        let report = fails(gamblers().directed(), "the end", |cluster| {
+            let before = cluster.call(sample().0[1]);
+            let held = cluster.hold_next(|from, _, _| from == NodeId(1));
+            cluster.crash(0);
+            cluster.restart(0);
+            cluster.release(held);
+            assert_ne!(cluster.call(0).0, before.0);
+            panic!("the end");
+        });
+        replays(gamblers(), &report);
+    }
+
+    #[test]
     fn the_maps_of_a_report_do_not_change_the_run() {
         let (protocol, plan) = (gamblers(), gamblers().plan(1));
         let described = |world: &mut World| {

@@ -5,6 +5,7 @@
 //! of bits find its first event without a branch, whereas the processor mispredicts those of a heap or a sorted list. A
 //! heap holds all other events, and the next event is the earlier one of the two first ones.
 
+use crate::sorting::SharedSort;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -152,6 +153,14 @@ impl<T> Queue<T> {
             (Some(near), Some(far)) => Some(near.min(far.0)),
             (near, far) => near.or(far.map(|far| far.0)),
         }
+    }
+
+    /// Returns in order the payloads of a time before which none is due.
+    pub(crate) fn due_at(&self, at: u64) -> Vec<&T> {
+        let candidates = self.heap.iter().map(|far| far.0).chain(self.wheel.first());
+        let mut due: Vec<QueueEntry> = candidates.filter(|entry| entry.at() == at).collect();
+        due.shared_sort_by_key(|entry| *entry);
+        due.iter().filter_map(|entry| self.slab[entry.slot() as usize].as_ref()).collect()
     }
 
     /// Removes and returns the next payload, whose entry is `first`.

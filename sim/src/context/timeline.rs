@@ -50,6 +50,11 @@ impl Timeline {
         self.queue.backlog()
     }
 
+    /// Returns in order the events of a time before which none is due.
+    pub(crate) fn due_at(&self, at: u64) -> Vec<&QueuedEvent> {
+        self.queue.due_at(at)
+    }
+
     /// The entry of the next event.
     #[inline(always)]
     pub(crate) fn first(&self) -> Option<QueueEntry> {

@@ -1,6 +1,8 @@
 //! Loses or delays single messages, for [`Deviation::Message`](crate::deviation::Deviation::Message).
 
+use crate::context::MessageInTransit;
 use crate::schedule::Nanos;
+use crate::trees::BTreeMap;
 
 /// What arrives on a link.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,6 +42,8 @@ pub(super) struct Interceptor {
     /// Those of one link are in the order in which they were sent.
     stalled: Vec<StalledArrival>,
     release: Option<Nanos>,
+    /// The messages that a directed test holds, by their identifiers, each with the copies that have arrived.
+    pub(super) detained: BTreeMap<u64, Vec<MessageInTransit>>,
 }
 
 impl Interceptor {

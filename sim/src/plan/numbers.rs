@@ -65,6 +65,8 @@ keys! {
         GraceMillis "seedfast-grace-millis",
         /// 1 if the nodes of a protocol run in the real loop, transport and front end.
         FullStack "seedfast-full-stack",
+        /// Present if a directed test has written the plan. The last client is then its script.
+        Directed "seedfast-directed",
         /// 1 if their disks have sectors of 4 KiB.
         LargeSectors "seedfast-large-sectors",
         /// A small limit of their messages in bytes; 0 for the real one.

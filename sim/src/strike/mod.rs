@@ -3,6 +3,7 @@
 //! [`PlannedStrike::fault`] returns the entry that stands for one in a [`Schedule`](crate::Schedule).
 
 mod action;
+pub(crate) mod directed;
 pub(crate) mod operator;
 pub(crate) mod sentence;
 pub(crate) mod triggers;
@@ -11,6 +12,7 @@ pub use action::OperatorAction;
 
 use crate::plan::RunFault;
 use crate::schedule::{Fault, Nanos};
+use directed::DirectedStep;
 use operator::OperatorStep;
 use serde::{Deserialize, Serialize};
 use triggers::{LateSelection, TriggerRule};
@@ -157,6 +159,9 @@ pub enum StrikeEffect {
         /// Duration of the fault, within which all of them arrive.
         lasts: Nanos,
     },
+    /// A directed test acts.
+    #[doc(hidden)]
+    Directed(DirectedStep),
     /// Further strikes are drawn during the run.
     #[doc(hidden)]
     Triggers(Box<TriggerRule>),
@@ -265,7 +270,7 @@ impl StrikeEffect {
             Self::Action { lasts, .. } => lasts.iter_mut().collect(),
             Self::Operator(step) => step.delay.iter_mut().collect(),
             Self::Triggers(rule) => vec![&mut rule.lasts],
-            Self::File { .. } | Self::Reset { .. } => Vec::new(),
+            Self::File { .. } | Self::Reset { .. } | Self::Directed(_) => Vec::new(),
         }
     }
 }
@@ -318,6 +323,7 @@ impl PlannedStrike {
             StrikeEffect::Split { sides, .. } | StrikeEffect::Hold { sides, .. } => {
                 sides.iter_mut().flatten().for_each(visit)
             }
+            StrikeEffect::Directed(step) => step.each_endpoint(visit),
             StrikeEffect::Mixed(parts) => parts.iter_mut().for_each(|part| part.each_endpoint(visit)),
             StrikeEffect::Triggers(rule) => {
                 rule.steps.iter_mut().flat_map(|step| &mut step.nodes).for_each(&mut *visit);

@@ -72,6 +72,7 @@ pub fn strike_sentence(
         StrikeEffect::SlowThreads { delay, .. } => {
             format!("threads and children of {host} are slow for {lasts}, each by up to {}", time(*delay))
         }
+        StrikeEffect::Directed(step) => step.sentence(&host, &list),
         StrikeEffect::Wipe { .. } => format!("the disk of {host} is wiped"),
         StrikeEffect::Action { action, lasts: end } => match action {
             OperatorAction::Stop if end.is_some() => format!("{host} is stopped for {lasts}"),

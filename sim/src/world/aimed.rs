@@ -7,6 +7,7 @@ use crate::context::QueuedEvent;
 use crate::network::LateDelivery;
 use crate::scene::{ClientOutput, Scene};
 use crate::schedule::{Fault, Loss, Nanos, Target};
+use crate::strike::directed::DirectedStep;
 use crate::strike::operator::{OperatorVerb, OperatorWork};
 use crate::strike::sentence::{AT_DEADLINE, traced_sentence};
 use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
@@ -73,7 +74,12 @@ impl World {
         {
             return;
         }
-        let has_target = !matches!(strike.effect, StrikeEffect::Quiet { .. } | StrikeEffect::Late { .. });
+        let has_target = !matches!(
+            strike.effect,
+            StrikeEffect::Quiet { .. }
+                | StrikeEffect::Late { .. }
+                | StrikeEffect::Directed(DirectedStep::Reconnect)
+        );
         if is_outage {
             self.replace_outage(number, scene);
         }
@@ -85,7 +91,9 @@ impl World {
         } else {
             traced_sentence(&strike)
         };
-        self.cx.trace.fault(self.cx.now(), number, if has_target { node.0 } else { 255 }, &text);
+        if !matches!(&strike.effect, StrikeEffect::Directed(step) if !step.is_traced()) {
+            self.cx.trace.fault(self.cx.now(), number, if has_target { node.0 } else { 255 }, &text);
+        }
         scene.struck(self.cx.instant(), &released);
         match &strike.effect {
             StrikeEffect::Faults(_) | StrikeEffect::Mixed(_) => {
@@ -129,6 +137,7 @@ impl World {
                     until: self.cx.now().saturating_add(lasts),
                 });
             }
+            StrikeEffect::Directed(step) => self.execute_step(number, node, step, scene),
             // A rule is armed with its limits when the run begins.
             StrikeEffect::Triggers(_) => {}
             // The kernel of a program executes these.

@@ -43,6 +43,12 @@ pub fn message_in(frame: &[u8]) -> &[u8] {
     LinkFrame::decode(frame).map_or(frame, |frame| frame.message)
 }
 
+/// Whether two frames of an ordered link are transmissions of one message.
+pub fn is_same_message(one: &[u8], other: &[u8]) -> bool {
+    let place = |frame| LinkFrame::decode(frame).map(|frame| (frame.from, frame.to, frame.number));
+    place(one).is_some_and(|own| place(other) == Some(own))
+}
+
 impl<'a> LinkFrame<'a> {
     pub(super) fn control(purpose: FramePurpose, from: u64, to: u64) -> Self {
         LinkFrame { purpose, from, to, number: 0, received: 0, message: &[] }

@@ -16,8 +16,8 @@ use crate::base::duration::approximate;
 use crate::run::events;
 use delivery::FaultDelivery;
 use seedfast_sim::__private::{
-    AT_DEADLINE, BTreeMap, KernelNotice, KillCause, ProgramFault, RequestFault, RunFault, RunSchedule,
-    TimedFault, fired_strikes, is_overdue_record, with_reasons,
+    AT_DEADLINE, BTreeMap, DirectedStep, KernelNotice, KillCause, ProgramFault, RequestFault, RunFault,
+    RunSchedule, TimedFault, fired_strikes, is_overdue_record, with_reasons,
 };
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::explanation::{ActionKind, Explanation};
@@ -185,7 +185,8 @@ fn begun(
         RunFault::Strike(strike) => strike.lasts(),
         _ => None,
     };
-    let is_endless = matches!(course, FaultCourse::Partition | FaultCourse::Impairment);
+    let is_endless =
+        matches!(course, FaultCourse::Partition | FaultCourse::Impairment) || is_directed_cut(&what);
     let at = event.at.as_nanos();
     let end = at.saturating_add(lasts.unwrap_or(if is_endless { Nanos::MAX } else { 0 }));
     let has_effect = AwaitedEvent::by(&what).is_none();
@@ -243,11 +244,20 @@ fn at_request(
     })
 }
 
+fn is_directed_cut(fault: &RunFault) -> bool {
+    matches!(fault.effect(), Some(StrikeEffect::Directed(DirectedStep::Cut { .. })))
+}
+
 /// Ends the faults that `next` heals or replaces.
 fn supersede(earlier: &mut [InjectedFault], next: &InjectedFault) {
     for fault in earlier.iter_mut().filter(|fault| fault.end > next.at) {
         if let (FaultCourse::Partition, FaultCourse::Partition | FaultCourse::Heal)
         | (FaultCourse::Other, FaultCourse::Heal) = (fault.course, next.course)
+        {
+            fault.end = next.at;
+        }
+        if is_directed_cut(&fault.what)
+            && next.what.effect() == Some(&StrikeEffect::Directed(DirectedStep::Reconnect))
         {
             fault.end = next.at;
         }

@@ -185,8 +185,12 @@ impl OperatedCluster {
         admit: &mut dyn FnMut(&Self, Option<OperatorGoal>) -> bool,
     ) -> bool {
         let members = self.running.members().and_not(self.destroyed);
-        if !members.contains(node) {
+        if !members.contains(node) && !self.rules.is_scripted {
             return false;
+        }
+        if self.rules.is_scripted && !self.rules.rejoins && admit(self, None) {
+            self.destroyed = self.destroyed.with(node);
+            return true;
         }
         let server = members.and(self.rules.servers).without(node).iter().next();
         if let Some(server) = server.filter(|_| self.rules.replaces)

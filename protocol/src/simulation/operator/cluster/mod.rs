@@ -29,6 +29,8 @@ struct OperatingRules {
     counts: Vec<usize>,
     changes_members: bool,
     changes_itself: bool,
+    /// Whether the script of a directed test takes the place of the operator.
+    is_scripted: bool,
     /// What may follow the loss of a disk. A replacement is tried first.
     replaces: bool,
     rejoins: bool,
@@ -105,13 +107,15 @@ impl<S> Protocol<S> {
             counts: self.member_counts(founders.len() as u8),
             changes_members: self.definition.changes_members,
             changes_itself: self.changes_members_itself(),
+            is_scripted: plan.has(&PlanKey::Directed),
             replaces: self.replaces_nodes() && (!rejoins || is_set(PlanKey::ReplacesNodes)),
             rejoins,
             removes_first: is_set(PlanKey::RemovesFirst),
             restored: spec.restored.clone(),
         };
         // It is the last client, so that shrinking removes those of the workload first.
-        let client = spec.operator.clone().zip(schedule.clients.checked_sub(1));
+        let client =
+            spec.operator.clone().zip(schedule.clients.checked_sub(1)).filter(|_| !rules.is_scripted);
         Ok(Some(OperatedCluster {
             rules,
             running: running.clone(),

@@ -1,0 +1,88 @@
+//! The steps of a directed test that no other fault expresses. Their ends are later steps, so they have no durations.
+
+use crate::scene::Violation;
+use serde::{Deserialize, Serialize};
+
+/// One step of a directed test. Its `text` is only for readers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "does", rename_all = "kebab-case", deny_unknown_fields)]
+#[allow(missing_docs, reason = "the variants describe their fields")]
+pub enum DirectedStep {
+    /// The links between two sides are cut, or only those from the first side to the second.
+    Cut { sides: [Vec<u8>; 2], is_one_way: bool },
+    /// All of these cuts end.
+    Reconnect,
+    /// The next power loss of the node loses all writes that are not durable.
+    LoseUnsynced,
+    /// A client sends a request to the node. Its bytes are hexadecimal.
+    Request { client: u8, sequence: u64, bytes: String, text: String },
+    /// The message with this number in the trace is held when it arrives at the node.
+    Hold { from: u8, message: u64, text: String },
+    /// That message arrives now, or is dropped.
+    Release { from: u8, message: u64, is_dropped: bool, text: String },
+    /// The test's own code has failed.
+    Fail { what: String },
+}
+
+pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
+    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
+}
+
+impl DirectedStep {
+    /// Creates the step that sends a request.
+    pub fn request(client: u8, sequence: u64, bytes: &[u8], text: String) -> Self {
+        let bytes = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        Self::Request { client, sequence, bytes, text }
+    }
+
+    /// Returns the violation with which it ends the run, if it does.
+    pub fn violation(&self) -> Option<Violation> {
+        let Self::Fail { what } = self else { return None };
+        Some(Violation { invariant: "directed test".to_owned(), what: what.clone() })
+    }
+
+    /// Whether a trace records it as a fault. The other steps show in what follows from them.
+    pub(crate) fn is_traced(&self) -> bool {
+        !matches!(self, Self::LoseUnsynced | Self::Request { .. } | Self::Fail { .. })
+    }
+
+    pub(crate) fn check(&self, clients: u8) -> Result<(), String> {
+        match self {
+            Self::Request { client, .. } if *client >= clients => Err(format!("there is no client {client}")),
+            Self::Request { bytes, .. } if from_hex(bytes).is_none() => {
+                Err("`bytes` needs two hexadecimal digits for each byte".to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn each_endpoint(&mut self, visit: &mut dyn FnMut(&mut u8)) {
+        match self {
+            Self::Cut { sides, .. } => sides.iter_mut().flatten().for_each(visit),
+            Self::Hold { from, .. } | Self::Release { from, .. } => visit(from),
+            _ => {}
+        }
+    }
+
+    pub(super) fn sentence(&self, host: &str, list: &dyn Fn(&[u8]) -> String) -> String {
+        match self {
+            Self::Cut { sides: [near, far], is_one_way: false } => {
+                format!("the test cuts {} off from {}", list(near), list(far))
+            }
+            Self::Cut { sides: [near, far], .. } => {
+                format!("the test drops all messages from {} to {}", list(near), list(far))
+            }
+            Self::Reconnect => "the test heals its cuts".to_owned(),
+            Self::LoseUnsynced => format!("no unsynced write of {host} survives its next power loss"),
+            Self::Request { text, .. } => format!("the test sends {text} to {host}"),
+            Self::Hold { from, text, .. } => {
+                format!("the test holds {text} from {} to {host}", list(&[*from]))
+            }
+            Self::Release { from, is_dropped, text, .. } => {
+                let verb = if *is_dropped { "drops" } else { "releases" };
+                format!("the test {verb} {text} from {} to {host}", list(&[*from]))
+            }
+            Self::Fail { .. } => "the test fails".to_owned(),
+        }
+    }
+}
