@@ -8,7 +8,7 @@
 //! }
 //! ```
 
-use crate::{explore, recording};
+use crate::{explore, new, recording};
 use clap::Subcommand;
 use seedfast_campaign::cli::{self, Extension};
 use seedfast_campaign::options::ReplayArgs;
@@ -32,6 +32,9 @@ enum CoreCommand {
     /// Test the journal's recovery from every state that a crash can leave on its device
     #[command(name = EXPLORE_JOURNAL, hide = true, override_usage = "seedfast explore journal [OPTIONS]")]
     Explore(explore::Explore),
+    /// Write a crate with a small protocol, its tests and a workflow for CI
+    #[command(display_order = 0)]
+    New(new::NewCrateArgs),
     /// Write a first cluster file for a project's tests, try it, and report what it still needs
     #[command(
         display_order = 0,
@@ -60,12 +63,18 @@ enum CoreCommand {
 
 impl Extension for CoreCommand {
     const EXPLORE_HELP: &str = "`explore journal` has flags of its own; see `help explore journal`.";
-    const EXAMPLES: &[&str] =
-        &["explore journal --media disk --for 1m", "init", "schema > cluster.schema.json", "images --clean"];
+    const EXAMPLES: &[&str] = &[
+        "explore journal --media disk --for 1m",
+        "new my-protocol",
+        "init",
+        "schema > cluster.schema.json",
+        "images --clean",
+    ];
 
     fn run(self, console: &mut Console<'_>) -> Result<u8, UserError> {
         match self {
             CoreCommand::Explore(options) => explore::explore(&options, console),
+            CoreCommand::New(options) => new::run(&options, console),
             CoreCommand::Schema => console.print_json(SCHEMA).map(|()| 0),
             #[cfg(all(
                 feature = "executables",

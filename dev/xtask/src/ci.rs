@@ -65,7 +65,7 @@ const STEPS: &[CiStep] = &[
         Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") },
     ),
     ("correct services", Always(crate::correct::in_ci)),
-    ("tutorial for protocols", Always(crate::newcomer::raft::run)),
+    ("tutorial for protocols", Always(|| task("raft-tutorial"))),
     ("arm64", Heavy(|| task("arm64"))),
     ("macOS", Heavy(crate::macos::run)),
     ("tests as in a container", Heavy(crate::confined::tests)),

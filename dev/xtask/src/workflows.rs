@@ -1,4 +1,4 @@
-//! `cargo xtask workflows`: checks the workflows of GitHub with actionlint, both this repository's and the manual's.
+//! `cargo xtask workflows`: checks the workflows of GitHub with actionlint, this repository's, the manual's and the template's.
 
 use crate::executables::conda_package;
 use crate::newcomer::markdown;
@@ -27,6 +27,10 @@ pub(crate) fn run() -> TaskResult {
             actionlint.arg(file);
         }
     }
+    let template = |name: &str| shell::read(&shell::root().join("repro/template").join(name));
+    let file = shell::target().join("xtask/workflows/template.yml");
+    shell::write(&file, template("simulation.yml")?.replace("      # @FETCH@\n", &template("fetch.yml")?))?;
+    actionlint.arg(file);
     shell::run(&mut actionlint)
 }
 

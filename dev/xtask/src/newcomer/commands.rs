@@ -70,9 +70,8 @@ fn check(line: &str) -> Option<CommandCheck> {
         TESTS | "cargo xtask book" => CommandCheck::CoveredBy("cargo xtask ci"),
         "seedfast init" | "seedfast explore cluster.toml" => CommandCheck::CoveredBy("cargo xtask tutorial"),
         // A test finds these lines in that tutorial.
-        _ if line.starts_with("cargo run -q --release -- ") => {
-            CommandCheck::CoveredBy("cargo xtask raft-tutorial")
-        }
+        "seedfast new NAME" => CommandCheck::CoveredBy("cargo xtask raft-tutorial"),
+        _ if line.starts_with("cargo run -q -- ") => CommandCheck::CoveredBy("cargo xtask raft-tutorial"),
         _ if line.starts_with("cargo install ") && !needs_shell => INSTALLATION,
         _ => return None,
     })

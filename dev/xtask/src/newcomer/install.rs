@@ -56,7 +56,6 @@ pub(crate) fn run(args: &InstallArgs) -> TaskResult {
             }
             InstallSource::Packages => {
                 let patches = published::unpack(&packages::workspace()?, place)?;
-                raft::run_from(Some(&patches))?;
                 // The lock file of a package has the checksums of the others as a registry would serve them, so
                 // `--locked` refuses the patches.
                 for name in PROGRAMS {
@@ -64,6 +63,7 @@ pub(crate) fn run(args: &InstallArgs) -> TaskResult {
                         install("cargo install", place).args(["--path", name, "--config"]).arg(&patches),
                     )?;
                 }
+                raft::run_from(&place.join("bin/seedfast"), Some(&patches))?;
             }
         }
         check(&|name| shell::command(place.join("bin").join(name)), empty_directory("installed")?.path())?;

@@ -5,19 +5,25 @@
 
 use super::tutorial::changed;
 use super::{ExpectedVerdict, empty_directory, labelled, markdown, transcript};
+use crate::campaign::{Flavour, build};
 use crate::{TaskError, TaskResult, failed, shell};
 use seedfast_server::launcher::{ChildProcess, PATIENCE, POLL_INTERVAL, poll, signal};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub(super) const PAGE: &str = "docs/protocols/tutorial.md";
-/// How its manifest refers to the checkout.
-const PATH_DEPENDENCY: &str = r#"path = "../seedfast/protocol""#;
+/// The first line of the page that a reader types.
+const CREATION: &str = "seedfast new raft && cd raft\n";
 /// The page whose first workflow is for this crate.
 const CI_PAGE: &str = "docs/simulating/ci.md";
-/// The sizes in that workflow, and the smaller ones with which it runs here.
-const SMALL_SCALE: [(&str, &str); 3] =
-    [("0..2000", "0..2"), ("1000000", "4"), ("${{ strategy.job-total }}", "2")];
+/// The sizes in that workflow, and the smaller ones with which it runs here. It also reuses the build of the tutorial.
+const SMALL_SCALE: [(&str, &str); 5] = [
+    ("0..2000", "0..2"),
+    ("1000000", "4"),
+    ("${{ strategy.job-total }}", "2"),
+    (" --release", ""),
+    ("target/release", "target/debug"),
+];
 const SHARD: &str = "${{ matrix.shard }}";
 
 /// The terminal of a reader.
@@ -29,12 +35,22 @@ struct ReaderShell {
     job: Option<ChildProcess>,
 }
 
-pub(crate) fn run() -> TaskResult {
-    run_from(None)
+#[derive(clap::Args)]
+pub(crate) struct RaftTutorialArgs {
+    /// Use this `seedfast` instead of that of the tests
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
+}
+
+pub(crate) fn run(args: &RaftTutorialArgs) -> TaskResult {
+    match &args.binary {
+        Some(binary) => run_from(binary, None),
+        None => run_from(&build(Flavour::DEBUG)?.path, None),
+    }
 }
 
 /// With `patches`, the crate depends on a version of Seedfast, which that configuration of cargo provides.
-pub(super) fn run_from(patches: Option<&Path>) -> TaskResult {
+pub(super) fn run_from(binary: &Path, patches: Option<&Path>) -> TaskResult {
     let place = empty_directory("raft")?;
     shell::run(shell::command("ln").arg("-s").arg(shell::root()).arg(place.path().join("seedfast")))?;
     let mut reader = ReaderShell { directory: place.path().join("raft"), printed: String::new(), job: None };
@@ -44,19 +60,12 @@ pub(super) fn run_from(patches: Option<&Path>) -> TaskResult {
         let (language, block) = fenced.split_once('\n').unwrap_or_default();
         let source = || between(prose, "`src/", "`").map(|name| place.path().join("raft/src").join(name));
         match language {
-            "sh" => shell::run(shell::command("sh").args(["-c", block]).current_dir(&place))?,
-            "toml" if let Some(patches) = patches => {
-                let manifest =
-                    block.replace(PATH_DEPENDENCY, concat!("version = \"", env!("CARGO_PKG_VERSION"), "\""));
-                shell::write(&reader.directory.join("Cargo.toml"), manifest)?;
-                shell::copy(patches, &place.path().join(".cargo/config.toml"))?;
-                // The sources have been copied, and nothing else may come from the checkout.
-                shell::run(shell::command("rm").arg(place.path().join("seedfast")))?;
-            }
-            "toml" => {
-                shell::write(&reader.directory.join("Cargo.toml"), block)?;
-                // With the same versions, the check does not depend on what was published since.
-                shell::copy(&shell::root().join("Cargo.lock"), &reader.directory.join("Cargo.lock"))?;
+            "sh" if let Some(rest) = block.strip_prefix(CREATION) => {
+                shell::run(shell::command(binary).args(["new", "raft", "--in"]).arg(place.path()))?;
+                if let Some(patches) = patches {
+                    reader.use_packages(patches)?;
+                }
+                shell::run(&mut reader.command(&format!("set -e\n{rest}")))?;
             }
             "rust" if unindented(&shell::read(&source()?)?).contains(&unindented(block)) => {}
             "diff" => shell::write(&source()?, changed(&shell::read(&source()?)?, block)?)?,
@@ -82,6 +91,19 @@ fn target() -> PathBuf {
 }
 
 impl ReaderShell {
+    /// Makes the crate depend on a version of Seedfast, and no longer on the checkout.
+    fn use_packages(&self, patches: &Path) -> TaskResult {
+        let path = self.directory.join("Cargo.toml");
+        let manifest = shell::read(&path)?;
+        let checkout = format!("path = \"{}\"", between(&manifest, "path = \"", "\"")?);
+        shell::write(
+            &path,
+            manifest.replace(&checkout, concat!("version = \"", env!("CARGO_PKG_VERSION"), "\"")),
+        )?;
+        shell::copy(patches, &self.directory.join(".cargo/config.toml"))?;
+        shell::run(&mut self.command("rm Cargo.lock"))
+    }
+
     fn follow(&mut self, line: &str, shown: &str, phrases: &[&str]) -> TaskResult {
         eprintln!("$ {line}");
         if let Some(line) = line.strip_suffix(" &") {
@@ -144,7 +166,7 @@ impl ReaderShell {
         command.args(["-c", line]).current_dir(&self.directory);
         command.env("CARGO_TARGET_DIR", target());
         // The few seeds of the tutorial do not repay an optimised build.
-        command.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
+        command.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0");
         command
     }
 
