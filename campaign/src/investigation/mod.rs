@@ -18,6 +18,7 @@ use crate::run::events;
 use crate::run::trial::Trial;
 use crate::shrink::{ShrinkError, ShrinkResources, Shrunk, pace, rate};
 use account::RunAccount;
+use seedfast_sim::__private::STORM;
 use seedfast_sim::Scenario;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -42,6 +43,9 @@ impl ShrinkBudget {
 const SHRINK_SHARES: u32 = 3;
 /// Maximum number of kinds that are shrunk and explained. `replay` explains the others.
 const MOST_INVESTIGATED: usize = 20;
+/// Maximum number of events of a storm that a campaign shrinks. A longer one would delay its report by a minute, for a
+/// dozen trials.
+const MAX_STORM_EVENTS: u64 = 1_000_000;
 
 /// What was found out about one failure.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -145,6 +149,11 @@ impl Investigator<'_> {
     ) -> Result<Shrunk, UserError> {
         if self.failure.invariant == "spin" {
             return Err(UserError::new("each run of a thread that spins takes seconds of real time"));
+        }
+        if self.failure.invariant == STORM && self.failure.bundle.verdict.events > MAX_STORM_EVENTS {
+            return Err(UserError::new(
+                "each run of this storm takes seconds; the command `shrink` tries it",
+            ));
         }
         if limit.is_zero() {
             return Err(UserError::new("other failures took all the time; the command `shrink` has its own"));
