@@ -6,7 +6,7 @@ use crate::definition::NodeGroup;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::assumptions::{LastingFault, NodeLimit};
-use seedfast_sim::__private::RunSchedule;
+use seedfast_sim::__private::{OperatorVerb, RunSchedule};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{Fault, Impairment, Target};
 use seedfast_typed::{TypedProcess, TypedService};
@@ -100,12 +100,16 @@ impl<S> Protocol<S> {
     /// Returns the nodes whose writes a tolerated fault of this plan may keep from the others permanently.
     pub(super) fn stranded_nodes(&self, schedule: &RunSchedule) -> PeerSet {
         let strikes = schedule.faults.iter().filter_map(|timed| timed.fault.strike());
-        let wipes = strikes.filter(|strike| {
-            matches!(strike.effect, StrikeEffect::Wipe { .. }) && strike.node < schedule.nodes
+        let lost = strikes.filter_map(|strike| match &strike.effect {
+            StrikeEffect::Wipe { .. } if self.is_operated() => Some(strike.node),
+            StrikeEffect::Operator(step) if step.does == OperatorVerb::SwitchOff => {
+                step.nodes.first().copied()
+            }
+            _ => None,
         });
-        let wiped: PeerSet = wipes.filter(|_| self.is_operated()).map(|strike| NodeId(strike.node)).collect();
+        let lost: PeerSet = lost.filter(|node| *node < schedule.nodes).map(NodeId).collect();
         if self.simulation.assumptions.lasting.is_none() {
-            return wiped;
+            return lost;
         }
         let nodes = schedule.faults.iter().filter_map(|timed| match *timed.fault.plain()? {
             Fault::Impair {
@@ -115,7 +119,7 @@ impl<S> Protocol<S> {
             } if node < schedule.nodes => Some(NodeId(node)),
             _ => None,
         });
-        wiped.or(nodes.collect())
+        lost.or(nodes.collect())
     }
 
     /// Checks the size of a plan. It checks all declared sizes too, so that the first seed reports a mistake in any.

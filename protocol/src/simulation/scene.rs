@@ -190,11 +190,14 @@ impl Scene for ProtocolScene {
         if let Some(script) = self.running.script.get().filter(|script| script.borrow().client == client) {
             return script.borrow_mut().receive(input);
         }
-        if let Some((cluster, clients)) = self.operated.as_ref().zip(self.clients.as_mut()) {
+        if self.definition.changes_members
+            && let Some(clients) = &mut self.clients
+        {
             // During the faults they also try former members, as clients with an outdated list do.
             let decided = self.running.decided.borrow();
             let known = if self.healed.is_some() { decided.present } else { decided.ever };
-            clients.follow(self.definition.servers(known), cluster.is_changing());
+            let is_changing = self.operated.as_ref().is_some_and(OperatedCluster::is_changing);
+            clients.follow(self.definition.servers(known), is_changing);
         }
         let mut turn = |input, out: &mut dyn ClientOutbox| match (&mut self.operated, &mut self.clients) {
             (Some(cluster), _) if cluster.client_id() == Some(client) => {
@@ -221,7 +224,7 @@ impl Scene for ProtocolScene {
             export.borrow_mut().observe(seen);
         }
         if seen.kind != TYPED_EVENT {
-            if self.has_line_judges && self.operated.is_some() {
+            if self.has_line_judges && (self.operated.is_some() || self.definition.changes_members) {
                 self.excuse_impaired();
             }
             self.failures.extend(self.observer.observe(seen));
@@ -294,7 +297,12 @@ impl Scene for ProtocolScene {
             {
                 false
             }
-            None => self.budget.admit(fault, &down, &|_| vec![all]),
+            None => {
+                // A protocol may also evict a member in a seed without the operator.
+                let unhealthy = self.budget.unhealthy();
+                let in_use: Vec<PeerSet> = self.running.decided.borrow().in_use(unhealthy).collect();
+                self.budget.admit(fault, &down, &|_| in_use.clone())
+            }
         }
     }
 

@@ -118,6 +118,31 @@ fn a_protocol_can_choose_its_own_members() {
 }
 
 #[test]
+fn a_protocol_that_chooses_its_members_keeps_its_spares() {
+    let protocol = fixed_committee(Volunteers).changes_members();
+    let mut plan = protocol.plan_typed(0);
+    let schedule = plan.schedule_mut();
+    schedule.nodes -= 1;
+    schedule.clocks.clear();
+    schedule.faults.retain(|timed| timed.fault == Fault::Heal);
+    let mistake = protocol.scene_typed(&plan, 0).err().unwrap();
+    assert!(mistake.contains("lacks the spares"), "{mistake}");
+}
+
+#[test]
+fn no_node_is_switched_off_without_crashes() {
+    let is_switch_off = |timed: &TimedFault| match timed.fault.effect() {
+        Some(StrikeEffect::Operator(step)) => step.does == OperatorVerb::SwitchOff,
+        _ => false,
+    };
+    let switches_off = |protocol: Protocol<Committee>| {
+        (0..100).any(|seed| protocol.plan_typed(seed).schedule().faults.iter().any(is_switch_off))
+    };
+    assert!(switches_off(stepwise(Plain)));
+    assert!(!switches_off(stepwise(Plain).faults(&[FaultFamily::Partitions])));
+}
+
+#[test]
 fn an_id_returns_unless_that_is_ruled_out() {
     assert!(violation_of(&stepwise(PanicsAtReturn), "panic").contains("a node returns"));
     // Under faults, a late request could still add one again.

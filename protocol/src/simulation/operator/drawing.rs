@@ -68,8 +68,25 @@ impl<S> Protocol<S> {
             }
             false => 0,
         };
+        Some(wanted.min(self.max_spares(founders.into())) as u8)
+    }
+
+    fn max_spares(&self, founders: usize) -> usize {
         let clients = self.simulation.clients.as_ref().map_or(0, |clients| usize::from(clients.count));
-        Some(wanted.min(MAX_NODES.saturating_sub(usize::from(founders) + clients + 1)) as u8)
+        MAX_NODES.saturating_sub(founders + clients + 1)
+    }
+
+    /// Checks that a plan has the spares on which the protocol may rely. Shrinking could cause a stall by removing them.
+    pub(super) fn check_spares(&self, plan: &RunPlan, founders: usize) -> Result<(), String> {
+        // Only the plans of seeds have a timeout. A directed test chooses its own spares.
+        let is_drawn = plan.has(&PlanKey::TimeoutMillis);
+        let needed = founders + FIXED_SPARES.min(self.max_spares(founders));
+        if is_drawn && self.changes_members_itself() && usize::from(plan.schedule().nodes) < needed {
+            return Err(format!(
+                "the plan lacks the spares of a protocol that chooses its own members: give it {needed} nodes"
+            ));
+        }
+        Ok(())
     }
 
     /// Adds the steps and the lost disks to a plan that has its faults.
@@ -84,7 +101,8 @@ impl<S> Protocol<S> {
         let founders = PeerSet::first(founders as usize);
         let candidates = self.node_groups(plan.schedule().nodes)[0];
         let mut draw = draws.of("operator");
-        let exposed = self.disks_to_lose(all);
+        let exposed = self.exposed_to_crashes(all);
+        let survives_losses = self.replaces_nodes() || self.definition.recovers_lost_data;
         let churn_percent =
             if search.focus == Some(SeedFocus::EarlyTimers) { CHURN_PERCENT.0 } else { CHURN_PERCENT.1 };
         let has_churn = draw.percent(churn_percent)
@@ -93,7 +111,7 @@ impl<S> Protocol<S> {
                 .operator
                 .as_ref()
                 .is_some_and(|operator| operator.changes_members() && operator.reuses_ids);
-        let has_losses = !has_churn && !exposed.is_empty() && draw.percent(LOSSES_PERCENT);
+        let has_losses = !has_churn && survives_losses && !exposed.is_empty() && draw.percent(LOSSES_PERCENT);
         let choices = [
             (PlanKey::LateSpares, all != founders && draw.percent(LATE_PERCENT)),
             (
@@ -143,20 +161,22 @@ impl<S> Protocol<S> {
         draft.entries.retain(|timed| {
             search.window.contains(&timed.at) && !pauses.iter().any(|pause| pause.contains(&timed.at))
         });
+        draft.entries.retain(|timed| match timed.fault.effect() {
+            Some(StrikeEffect::Operator(step)) if step.does == OperatorVerb::SwitchOff => {
+                exposed.contains(NodeId(step.nodes[0]))
+            }
+            _ => true,
+        });
         faults.append(&mut draft.entries);
         faults.shared_sort_by_key(|timed| timed.at);
     }
 
-    /// Returns the nodes whose disks a seed may destroy. That includes a crash, so it needs that family.
-    fn disks_to_lose(&self, all: PeerSet) -> PeerSet {
+    /// Returns the nodes that may crash. Only they lose their disks or are switched off.
+    fn exposed_to_crashes(&self, all: PeerSet) -> PeerSet {
         let faults = &self.simulation.processes.faults;
         let is_exposed =
             |node: &NodeId| !faults.book.spared.contains(&(node.to_string(), FaultFamily::Crashes));
-        let survives = self.replaces_nodes() || self.definition.recovers_lost_data;
-        all.iter()
-            .filter(|_| survives && faults.families.contains(&FaultFamily::Crashes))
-            .filter(is_exposed)
-            .collect()
+        all.iter().filter(|_| faults.families.contains(&FaultFamily::Crashes)).filter(is_exposed).collect()
     }
 }
 

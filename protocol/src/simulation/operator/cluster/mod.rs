@@ -100,6 +100,7 @@ impl<S> Protocol<S> {
         if all != founders && !self.definition.changes_members {
             return Err("the plan has spare nodes: declare `changes_members` again".to_owned());
         }
+        self.check_spares(plan, founders.len())?;
         let rules = OperatingRules {
             founders,
             candidates: self.node_groups(schedule.nodes)[0],
