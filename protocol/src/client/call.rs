@@ -78,8 +78,7 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
                 "it has {length} bytes, and the limit is {MAX_REQUEST}"
             )));
         }
-        // A retry just before the deadline would only turn a request that was not executed into one in doubt.
-        let last_retry = deadline - core.attempt_timeout.min(core.timeout / 5);
+        let last_retry = deadline - core.min_attempt_time();
         let (candidates, next) = (self.candidates(), core.node());
         let first = candidates.iter().min_by_key(|node| *node != next).unwrap_or(next);
         let mut attempts = RequestAttempts::new(candidates, first, self.is_idempotent);

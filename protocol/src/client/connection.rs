@@ -167,6 +167,11 @@ pub(crate) struct SurveyReply {
 }
 
 impl<T: ClientSocket> NodeConnection<T> {
+    /// Whether the connection has been idle for too long to take another request.
+    pub(super) fn has_expired(&self) -> bool {
+        self.last_used.elapsed() >= MAX_IDLE
+    }
+
     /// Reads what has arrived on an idle connection, and returns whether it can take another request.
     pub(super) fn check_idle(&mut self) -> bool {
         let mut bytes = [0; READ];
@@ -181,7 +186,7 @@ impl<T: ClientSocket> NodeConnection<T> {
             if let Err(error) =
                 self.socket.read_now(&mut bytes).and_then(|count| self.accept(&bytes[..count]))
             {
-                return error.kind() == ErrorKind::WouldBlock && self.last_used.elapsed() < MAX_IDLE;
+                return error.kind() == ErrorKind::WouldBlock && !self.has_expired();
             }
         }
     }

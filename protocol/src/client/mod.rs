@@ -82,6 +82,12 @@ impl<T: ClientSocket> ClientCore<T> {
         self.routes().next
     }
 
+    /// Returns the time that a call must have left for an attempt. A later one would only turn a request that was not
+    /// executed into one in doubt.
+    fn min_attempt_time(&self) -> Duration {
+        self.attempt_timeout.min(self.timeout / 5)
+    }
+
     /// Returns a copy that shares nothing with this one.
     fn without_connections<U>(&self) -> ClientCore<U> {
         let ClientCore { timeout, attempt_timeout, only, .. } = *self;

@@ -115,5 +115,11 @@ impl<T: ClientSocket> ClientRoutes<T> {
 
     pub(super) fn keep_idle(&mut self, connection: NodeConnection<T>) {
         self.idle.entry(connection.node).or_default().push(connection);
+        // A burst of calls leaves many connections. The newest to each node stays, because it receives new members.
+        for idle in self.idle.values_mut() {
+            while idle.len() > 1 && idle[0].has_expired() {
+                idle.remove(0);
+            }
+        }
     }
 }

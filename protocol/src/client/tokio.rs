@@ -62,7 +62,8 @@ impl<S: TypedService<Response: Send>> TokioClient<S> {
         let call = RetryingCall::<S, _>::new(&self.core, request);
         async move {
             let deadline = Instant::now() + self.core.timeout;
-            let Ok(_permit) = time::timeout(self.core.timeout, self.permits.acquire()).await else {
+            let max_wait = self.core.timeout - self.core.min_attempt_time();
+            let Ok(_permit) = time::timeout(max_wait, self.permits.acquire()).await else {
                 return Err(CallError::NotExecuted(format!(
                     "{MAX_CALLS} other calls of this client were in progress"
                 )));
