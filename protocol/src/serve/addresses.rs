@@ -50,8 +50,10 @@ impl KnownAddresses {
         );
         if has_book {
             book = stored_or(book, identity, data)?;
+            let stored = book.clone();
             apply_flags(&mut book, identity, options.address.as_deref(), options.cluster.as_ref())
                 .map_err(|why| ExitError::usage(format!("{} {why}", data.display())))?;
+            log_changes(&stored, &book);
         } else if options.address.is_some() {
             return Err(ExitError::usage(format!(
                 "--address: the nodes of `{}` do not exchange addresses, because its members are fixed: use --cluster on all nodes",
@@ -64,6 +66,7 @@ impl KnownAddresses {
             founders: founders.clone(),
             internal: founders.voters().and_not(definition.servers(founders.voters())),
             book: has_book.then(|| book.clone()),
+            size: has_book.then_some(identity.size),
             shapes: (definition.client_shapes)(),
         };
         Ok(KnownAddresses { node: identity.node, data: data.to_owned(), book, introduction })
@@ -169,6 +172,10 @@ fn apply_flags(
         address.or(own_listed.as_ref().filter(|listed| !own.former.contains(listed)).map(String::as_str));
     let moved = wanted.filter(|wanted| *wanted != own.address);
     if let Some(address) = moved {
+        // All peers would replace their address of this node with it.
+        members::parse_address(address).map_err(|why| {
+            format!("cannot move to {address}, because {why}, and bind with --listen-peers and --listen")
+        })?;
         own.move_to(address, own.version.saturating_add(1));
     } else if wanted.is_none() && own_listed.is_some() {
         info!(

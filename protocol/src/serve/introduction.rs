@@ -22,6 +22,8 @@ pub(crate) struct NodeIntroduction {
     pub(crate) internal: PeerSet,
     /// It is `None` if the founders are the only nodes that the protocol can have.
     pub(crate) book: Option<ClusterBook>,
+    /// The size of the node's device in bytes, if further nodes can be formatted.
+    pub(crate) size: Option<u64>,
     pub(crate) shapes: TypeShapes,
 }
 
@@ -36,11 +38,15 @@ impl NodeIntroduction {
     }
 
     pub(crate) fn encode(&self) -> String {
-        let NodeIntroduction { cluster: ClusterId(cluster), name, founders, internal, book, shapes } = self;
+        let NodeIntroduction { cluster: ClusterId(cluster), name, founders, internal, book, size, shapes } =
+            self;
         let name = name.as_ref().map(|name| format!("name: {name}\n")).unwrap_or_default();
         let internal: String = internal.iter().map(|node| format!("internal: {}\n", node.0)).collect();
         let book = book.as_ref().map(ClusterBook::to_string).unwrap_or_default();
-        format!("{TITLE}cluster: {cluster:032x}\n{name}founders: {founders}\n{internal}{book}\n{shapes}")
+        let size = size.map(|size| format!("size: {size}\n")).unwrap_or_default();
+        format!(
+            "{TITLE}cluster: {cluster:032x}\n{name}founders: {founders}\n{internal}{book}{size}\n{shapes}"
+        )
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
@@ -55,6 +61,7 @@ impl NodeIntroduction {
                 .filter_map(|line| parse_node(line.strip_prefix("internal: ")?))
                 .collect(),
             book: ClusterBook::parse(fields),
+            size: field(fields, "size").and_then(|size| size.parse().ok()),
             shapes: shapes.parse().ok()?,
         })
     }

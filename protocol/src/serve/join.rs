@@ -28,7 +28,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 #[derive(Args)]
 #[command(next_help_heading = "For a running cluster", group(ArgGroup::new("running").conflicts_with_all(["cluster", "port"])))]
 pub(super) struct JoinArgs {
-    /// Create a spare under a new id, for the cluster of the node with this address for peers; several may be listed
+    /// Create a spare under a new id, for the cluster of the node with this address for peers; several may be listed.
+    /// Without --size, its device is at least as large as that node's
     #[arg(long, value_name = "HOST:PORT", group = "running", requires = "address", value_delimiter = ',', value_parser = members::parse_contact)]
     join: Vec<HostPort>,
     /// Like --join, but replace the lost data directory of this id, which can then never return
@@ -121,6 +122,10 @@ pub(super) fn prepare(
     }
 
     let mut identity = NodeIdentity::new(definition, found.name.as_deref(), &found.founders, *id, device);
+    if device.size.is_none() {
+        // The cluster's devices may have grown, and its state would then halt a node of the default size.
+        identity.size = identity.size.max(found.size.unwrap_or_default());
+    }
     if origin == NodeOrigin::LostData {
         // The highest serial wins. The clock covers a replacement that the asked node has missed.
         let replaced = former.journal.filter(|journal| journal.origin == DeviceOrigin::Replacement);

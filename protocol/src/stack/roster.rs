@@ -58,6 +58,11 @@ impl<R: Runtime> NodeRoster<R> {
 
     /// Begins to manage the transport, whose tasks must not have run yet.
     pub(crate) fn share(&self) {
+        // After an upgrade, only the transport has the journal of a peer that is down. Spares need it to refuse that
+        // peer if it is formatted again.
+        for (node, entry) in &mut self.0.book.borrow_mut().entries {
+            entry.journal = entry.journal.or(self.0.mesh.journal_of(*node));
+        }
         self.0.mesh.attach(Rc::new(self.clone()));
         self.publish();
     }

@@ -174,6 +174,7 @@ fn nodes_move_one_by_one_or_all_at_once_and_an_outdated_list_does_not_undo_that(
     club.ping("1=@3", 0);
     drop(nodes);
     club.expect("serve --id 0 --cluster 0=@4,1=@5", 2, "belongs to another cluster");
+    club.expect("serve --id 0 --cluster 0=0.0.0.0:7300,1=@1 --listen-peers @0 --listen @3", 2, "cannot move");
     for [one, other] in [[4, 5], [0, 1]] {
         let _nodes = [(0, one), (1, other)].map(|(node, place)| {
             club.serve(node, &format!("--cluster 0=@{one},1=@{other} --address @{place}"))
@@ -241,6 +242,14 @@ fn a_spare_joins_a_local_cluster_and_wrong_attempts_are_refused() {
         assert!(!club.site.path("new").exists());
     }
     club.site.expect(&club.expand("format --id 4 --join @0 --address @4"), 2, "changes_members");
+}
+
+#[test]
+fn a_spare_gets_a_device_as_large_as_that_of_the_running_node() {
+    let club = ClubSite::new("club");
+    club.expect("format --id 0 --cluster CLUSTER --size 65MiB", 0, "of cluster");
+    let _node = club.serve(0, "");
+    club.expect("format --id 3 --join @0 --address @3 --timeout 60s", 0, "a device of 65");
 }
 
 #[test]

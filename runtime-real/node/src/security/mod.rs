@@ -95,6 +95,13 @@ impl Secrets {
     fn log_warnings(&self) {
         let files = self.passwords.iter().chain(&self.admin_passwords).chain(&self.peer_secrets);
         files.flat_map(|file| &file.warnings).for_each(|warning| warn!("{warning}"));
+        if let (Some(ordinary), Some(admins)) = (&self.passwords, &self.admin_passwords)
+            && ordinary.all().any(|password| admins.all().any(|admin| admin == password))
+        {
+            warn!(
+                "a password of --password-file is also in --admin-password-file, so its clients are administrators: keep it in only one"
+            );
+        }
     }
 }
 

@@ -89,6 +89,11 @@ impl<R: Runtime> MeshControl<R> {
         }
     }
 
+    /// Returns the journal that is recorded for a peer.
+    pub fn journal_of(&self, node: NodeId) -> Option<JournalId> {
+        self.0.state.borrow().records.of(node)
+    }
+
     /// Records the journal of a peer, unless another one is recorded that it does not supersede.
     pub fn set_journal(&self, node: NodeId, journal: JournalId) {
         record_successor(&self.0, node, journal);
