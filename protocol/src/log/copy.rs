@@ -54,16 +54,19 @@ impl OfflineLog {
         for (at, bytes) in format(owner.cluster, owner.node, owner.serial, &geometry, None)? {
             device.execute_step(&Step::Write { at, buffer: bytes.into() }).map_err(|_| DEVICE_FAILED)?;
         }
-        let mut writer = Self::read(owner.cluster, owner.node, capacity, device)?.writer;
-        self.queue_contents(&mut writer)
-            .map_err(|_| "the log does not fit into that size: choose a larger one")?;
+        // After a checkpoint, a writer counts one segment as used. The records of a full log need it, so they get a new writer.
+        for queue in [Self::queue_checkpoint, Self::queue_records] {
+            let mut writer = Self::read(owner.cluster, owner.node, capacity, device)?.writer;
+            queue(self, &mut writer)
+                .map_err(|_| "the log does not fit into that size: choose a larger one")?;
 
-        let (mut operations, out) =
-            (JournalOperations::new(Incarnation(1), DeviceId(0)), &mut Outbox::new(false));
-        loop {
-            writer.flush(&mut operations, out);
-            let Some((op, result)) = device.complete_next(out) else { break };
-            writer.complete(operations.complete(op, &result)?.ok_or(DEVICE_FAILED)?, &result, out)?;
+            let (mut operations, out) =
+                (JournalOperations::new(Incarnation(1), DeviceId(0)), &mut Outbox::new(false));
+            loop {
+                writer.flush(&mut operations, out);
+                let Some((op, result)) = device.complete_next(out) else { break };
+                writer.complete(operations.complete(op, &result)?.ok_or(DEVICE_FAILED)?, &result, out)?;
+            }
         }
         // A recovery begins with a sync, so the idle mark becomes durable too.
         if Self::read(owner.cluster, owner.node, capacity, device)?.stored != self.stored {
@@ -72,8 +75,8 @@ impl OfflineLog {
         Ok(())
     }
 
-    fn queue_contents(&self, writer: &mut LogWriter<()>) -> Result<(), super::LogError> {
-        let (backlog, StoredBytes { form, checkpoint, records }) = (&mut writer.backlog, &self.stored);
+    fn queue_checkpoint(&self, writer: &mut LogWriter<()>) -> Result<(), super::LogError> {
+        let (backlog, StoredBytes { form, checkpoint, .. }) = (&mut writer.backlog, &self.stored);
         match form {
             None => {}
             Some(CheckpointForm::Whole) => backlog.push_checkpoint(1, Buffer::copy_from(checkpoint))?,
@@ -85,7 +88,12 @@ impl OfflineLog {
                 backlog.finish_parts(1);
             }
         }
-        values(records).zip(2..).try_for_each(|(record, number)| backlog.push_record(number, (), record))
+        Ok(())
+    }
+
+    fn queue_records(&self, writer: &mut LogWriter<()>) -> Result<(), super::LogError> {
+        let mut records = values(&self.stored.records).zip(1..);
+        records.try_for_each(|(record, number)| writer.backlog.push_record(number, (), record))
     }
 }
 

@@ -181,3 +181,19 @@ fn writes_are_described() {
     let texts: Vec<_> = writes.into_iter().map(|(_, text)| text).collect();
     assert_eq!(texts, ["checkpoint of 14 bytes", "commit of the checkpoint", r#""a", "b""#, "idle mark"]);
 }
+
+/// From 128 MiB on, a larger device has the same space for records.
+#[cfg(feature = "serve")]
+#[test]
+fn a_full_log_can_be_copied_to_a_ring_of_the_same_size() {
+    let mut node = LogDriver::empty(DISK);
+    node.append("replaced").unwrap();
+    node.settle();
+    node.checkpoint("state");
+    while node.append(&"x".repeat(300)).is_ok() {}
+    node.settle();
+    let log = crate::log::OfflineLog::read(CLUSTER, NODE, DISK.capacity, &mut node.device).unwrap();
+    let mut blank = LogDriver::open(&start(DISK), &vec![0; DISK.capacity as usize]);
+    log.copy_to(DISK.capacity, &mut blank.device).unwrap();
+    assert_eq!(recover(DISK, &blank.image()), Ok(node.contents()));
+}
