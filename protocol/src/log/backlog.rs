@@ -3,7 +3,7 @@
 //! Each batch becomes one write of the journal, so its place in the ring is known when a record is admitted. A checkpoint in
 //! parts takes its turns between the batches, with at most one of its steps in the queue.
 
-use super::format::{LENGTH_PREFIX, PIECE, step_length};
+use super::format::{ADAPTIVE_INTERVAL, LENGTH_PREFIX, PIECE, step_length};
 use super::{LogError, LogLimits};
 use seedfast_boundary::__private::{HostNote, note};
 use seedfast_boundary::codec::Write;
@@ -26,6 +26,8 @@ pub(super) struct LogBacklog<R> {
     draft: Option<CheckpointDraft>,
     records_since_checkpoint: u64,
     checkpoint_interval: Option<u32>,
+    /// Number of further bytes of records after which a checkpoint is due, so that the state is measured again.
+    bytes_until_measurement: Option<usize>,
     /// The lengths of the largest record and checkpoint that the host has not been notified of.
     largest_record: Option<u64>,
     largest_checkpoint: Option<u64>,
@@ -76,6 +78,7 @@ impl<R> LogBacklog<R> {
             draft: None,
             records_since_checkpoint: recovered_records,
             checkpoint_interval,
+            bytes_until_measurement: None,
             largest_record: None,
             largest_checkpoint: None,
         }
@@ -91,7 +94,17 @@ impl<R> LogBacklog<R> {
     /// Notes the length of a checkpoint for the host, and checks it.
     pub(super) fn measure_checkpoint(&mut self, length: usize) -> Result<(), LogError> {
         self.largest_checkpoint = self.largest_checkpoint.max(Some(length as u64));
-        check_length(length, self.limits().checkpoint)
+        let limit = self.limits().checkpoint;
+        // The host warns from half of the limit. Half a ring of records can be as large as the whole limit, so a state could
+        // otherwise outgrow it without any checkpoint in between.
+        let is_watched = self.checkpoint_interval == Some(ADAPTIVE_INTERVAL) && 2 * length < limit;
+        self.bytes_until_measurement = is_watched.then(|| (limit - length) / 3);
+        check_length(length, limit)
+    }
+
+    /// Counts bytes of records that may have enlarged the state since it was measured.
+    pub(super) fn count_growth(&mut self, bytes: usize) {
+        self.bytes_until_measurement = self.bytes_until_measurement.map(|left| left.saturating_sub(bytes));
     }
 
     pub(super) fn note_sizes(&mut self, out: &mut Outbox) {
@@ -128,6 +141,7 @@ impl<R> LogBacklog<R> {
         self.records.push_back(PendingRecord { number, length: length as u64, record });
         self.pending_bytes += length as u64;
         self.records_since_checkpoint += 1;
+        self.count_growth(length);
         Ok(())
     }
 
@@ -235,7 +249,7 @@ impl<R> LogBacklog<R> {
             self.checkpoint_interval.is_some_and(|records| self.records_since_checkpoint >= records.into());
         self.pending_checkpoint.is_none()
             && self.draft.is_none()
-            && (is_due || self.free <= self.layout.lap() / 2)
+            && (is_due || self.bytes_until_measurement == Some(0) || self.free <= self.layout.lap() / 2)
     }
 
     pub(super) fn next_write(&mut self) -> Option<BacklogWrite> {

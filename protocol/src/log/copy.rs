@@ -1,7 +1,7 @@
 //! Copies a log to a device of another size, offline and without decoding its values.
 
 use super::error::DEVICE_FAILED;
-use super::format::{CheckpointForm, format};
+use super::format::{ADAPTIVE_INTERVAL, CheckpointForm, format};
 use super::operations::JournalOperations;
 use super::recovery::{LogRecovery, StoredBytes};
 use super::writer::LogWriter;
@@ -51,7 +51,8 @@ impl OfflineLog {
     pub(crate) fn copy_to(&self, capacity: u64, device: &mut impl BlockingDevice) -> Result<(), String> {
         let (owner, unit) = (self.metadata.identity, self.metadata.layout.unit as u32);
         let geometry = Geometry { atomic: unit, alignment: unit, ..Geometry::disk(capacity) };
-        for (at, bytes) in format(owner.cluster, owner.node, owner.serial, &geometry, None)? {
+        let writes = format(owner.cluster, owner.node, owner.serial, &geometry, Some(ADAPTIVE_INTERVAL))?;
+        for (at, bytes) in writes {
             device.execute_step(&Step::Write { at, buffer: bytes.into() }).map_err(|_| DEVICE_FAILED)?;
         }
         // After a checkpoint, a writer counts one segment as used. The records of a full log need it, so they get a new writer.

@@ -3,7 +3,7 @@
 //! | in the journal | here |
 //! |---|---|
 //! | the group | [`GROUP`], so that this log and a Paxos replica refuse each other's devices |
-//! | the configuration | the version in one byte, then the checkpoint interval in four; 0 for none |
+//! | the configuration | the version in one byte, then the checkpoint interval in four; 0 for none, or [`ADAPTIVE_INTERVAL`] |
 //! | the snapshot | the checkpoint; its slot is its generation, which counts the checkpoints that have begun, from 1 |
 //! | its digest | the [`CheckpointForm`] |
 //! | a learned value | a batch of encoded records, each behind its length in four bytes |
@@ -32,6 +32,10 @@ pub(super) const PIECE: u32 = 256 << 10;
 const SEGMENTS: u32 = 8;
 /// Maximum size of the ring in bytes. Recovery reads all of it.
 const MAX_RING: u64 = 64 << 20;
+
+/// The checkpoint interval of a real device, which depends on the room that the last checkpoint has left. Release 0.1.5
+/// reads it as a number of records that is never reached.
+pub(crate) const ADAPTIVE_INTERVAL: u32 = u32::MAX;
 
 /// How the bytes of a checkpoint are encoded.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,7 +98,7 @@ pub(super) fn upgraded(configuration: &[u8]) -> Option<Vec<u8>> {
     configuration.strip_prefix(&[FIRST_VERSION]).map(|rest| [&[PARTS_VERSION], rest].concat())
 }
 
-/// Returns how many bytes of a checkpoint in parts one turn processes, after `done` bytes. Only simulated logs have an
+/// Returns how many bytes of a checkpoint in parts one turn processes, after `done` bytes. Only simulated logs have a short
 /// interval. Their steps begin tiny, so that a small state takes several, and grow, so that a large one ends.
 pub(super) fn step_length(checkpoint_interval: Option<u32>, done: usize) -> usize {
     checkpoint_interval.map_or(usize::MAX, |interval| (interval as usize).max(done / 4)).min(PIECE as usize)

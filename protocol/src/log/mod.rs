@@ -26,6 +26,8 @@ pub(crate) use copy::OfflineLog;
 #[cfg(feature = "sim")]
 pub(crate) use damage::DamageFilter;
 pub use error::LogError;
+#[cfg(feature = "serve")]
+pub(crate) use format::ADAPTIVE_INTERVAL;
 pub(crate) use format::format;
 #[cfg(feature = "sim")]
 pub(crate) use operations::is_write;
@@ -219,7 +221,8 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
     }
 
     /// Whether half of the space for records is used, and no checkpoint is pending. In a simulation this is also true
-    /// after a number of records that depends on the seed, so that short runs have checkpoints.
+    /// after a number of records that depends on the seed, so that short runs have checkpoints. On a small real device it
+    /// can be true earlier, so that the node warns of a growing state in time.
     pub fn needs_checkpoint(&self) -> bool {
         matches!(&self.phase, LogPhase::Ready(writer) if writer.backlog.needs_checkpoint())
     }

@@ -197,6 +197,7 @@ impl LogRecovery {
         let (journal, _) = self.journal.finish();
         let mut backlog = LogBacklog::new(&journal, records as u64, self.interval);
         backlog.measure_checkpoint(self.returned).expect("it was stored");
+        backlog.count_growth(self.stored.records.len());
         (LogWriter::new(journal, backlog, generation), self.stored)
     }
 }

@@ -165,7 +165,7 @@ impl NodeIdentity {
         let formatter = definition.group_of(node).formatter.clone();
         let contents = move |geometry: &Geometry| match formatter {
             Some(format) => format(cluster, node, geometry),
-            None => crate::log::format(cluster, node, serial, geometry, None),
+            None => crate::log::format(cluster, node, serial, geometry, Some(crate::log::ADAPTIVE_INTERVAL)),
         };
         directory::make(data, &self.encode(), &[incarnation::UNUSED, addresses::FILE], || {
             directory::create_journal(data, media, size, contents)?;

@@ -197,3 +197,27 @@ fn a_full_log_can_be_copied_to_a_ring_of_the_same_size() {
     log.copy_to(DISK.capacity, &mut blank.device).unwrap();
     assert_eq!(recover(DISK, &blank.image()), Ok(node.contents()));
 }
+
+#[test]
+fn a_growing_state_is_measured_soon_after_half_of_its_limit() {
+    let geometry = Geometry::disk(256 << 10);
+    for restarts in [false, true] {
+        let image = formatted(geometry, Some(crate::log::format::ADAPTIVE_INTERVAL));
+        let mut node = LogDriver::recovered(geometry, &image);
+        let limit = node.log.limits().unwrap().checkpoint;
+        let (record, mut state, mut measured) = ("x".repeat(3900), String::new(), 0);
+        while measured < limit / 2 {
+            node.append(&record).unwrap();
+            state.push_str(&record);
+            if node.log.needs_checkpoint() {
+                node.checkpoint(&state);
+                measured = state.len();
+            }
+            node.settle();
+            if restarts {
+                node = LogDriver::recovered(geometry, &node.image());
+            }
+        }
+        assert!(measured < limit * 3 / 4, "{measured} of {limit}");
+    }
+}
