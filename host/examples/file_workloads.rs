@@ -1,4 +1,4 @@
-//! Small workloads on files, which run under a real kernel and in the crash models (`docs/internals/guest.md`).
+//! Small workloads on files, which run under a real kernel and in the crash models (`dev/guest/src/lib.rs`).
 //!
 //! `run DIRECTORY ROUND` runs all of them, `describe DIRECTORY` prints their states, and `check FILE_SYSTEM STATE..` prints
 //! those of the states that the model does not leave after a power loss.

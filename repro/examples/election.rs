@@ -1,4 +1,4 @@
-//! A leader election with a bug: `cargo run --example election -- run` finds it (`docs/simulating/protocols.md`).
+//! A leader election with a bug: `cargo run --example election -- run` finds it.
 
 use seedfast::prelude::*;
 

@@ -111,7 +111,7 @@ const MAX_ELEMENTS: usize = 6;
 
 fn format_field(name: &str, value: &Value) -> String {
     match (name, value) {
-        // `docs/internals/trace.md`: a ballot is its round times 256 plus its node.
+        // `scenarios/src/judging/oracles/events.rs`: a ballot is its round times 256 plus its node.
         ("b", Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), ballot),
         ("acc", Value::Array(votes)) => list(votes, |vote| match vote.as_array().map(Vec::as_slice) {
             Some([slot, ballot, value]) => {

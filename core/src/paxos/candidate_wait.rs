@@ -6,6 +6,9 @@
 //!
 //! The wait begins only when the promise is sent. So a voter with a slow journal stays with the candidate, and refuses
 //! the pre-votes of those that have stopped waiting.
+//!
+//! Successive waits double, up to 32 times the first. From the third one on, an election can take
+//! longer than I27 allows.
 
 use super::config::Config;
 use super::{Ballot, Slot};

@@ -4,6 +4,9 @@
 //! then, and the intervals of two stamps cannot overlap. What no replica has measured, as during a restart, is not counted.
 //! After an election, a batch may be decided behind other values than its leader proposed, and its interval may precede
 //! their commands. A stamp therefore names a hash of the prefix of the log, and counts only behind that prefix.
+//!
+//! Nor is time counted if stamps are over a minute apart, or if a batch has no room for their 24 bytes. While there are
+//! deadlines, an idle leader logs the time every second, or twice a minute in the last quarter of its log.
 
 use super::acceptor::Acceptor;
 use super::batch::{BatchStamp, prefix_after, step_of};

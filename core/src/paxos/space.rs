@@ -9,6 +9,10 @@
 //! ring >= segment + 2 open + 2 batch + 2 open
 //!         \ after a rewrite /  the vote  the next rewrite
 //! ```
+//!
+//! `batch` is the largest record, and `ahead` the window in bytes: 382 KiB in a journal of 16 MiB, and 60 MiB in one of
+//! 1 GiB. A region takes half of it, and a leader keeps to the smallest window of the members. Without room, promises
+//! go into the metadata, so elections and reads continue unless an open slot fits no majority.
 
 use super::acceptor::Acceptor;
 use super::config::Config;

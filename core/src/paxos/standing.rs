@@ -12,6 +12,12 @@
 //! ```
 //! The replica's own id fills unused places. While no ids are needed, version 2 has the capacity of a member's area that is
 //! [smaller than presumed](super::member_limits). Without that and without a flag, all bits above the epoch are 0.
+//!
+//! | standing | ends | its digest counts | fetches from | supplies |
+//! |---|---|---|---|---|
+//! | copy of a peer's state | when a majority or all voters have its digest | no | any peer | any peer |
+//! | disputed | when each peer that differed agrees, is quarantined or is removed | unless it is a copy | its own side, or a majority | its own side and quarantined peers; all, if it has a majority |
+//! | outvoted, or discarded by an operator | with the snapshot of a peer | it reports none | a majority, or the operator's choice | none |
 
 use super::Slot;
 use super::acceptor::Acceptor;

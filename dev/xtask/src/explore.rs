@@ -1,4 +1,9 @@
 //! Explores the small scope of the replica, and compares the numbers of its schedules with the pinned ones.
+//!
+//! `seedfast explore steady -k 2` covers three replicas from their first election on, with one client that opens a
+//! session, appends, reads and appends. Heartbeats are 42 ms apart, and election timeouts are 100 to 200 ms. It injects
+//! deviations for at most 450 ms, without `tear`. An early timer is a jump of the clock, so a lock that is held across
+//! it may end early. `cargo xtask explore` checks the pinned counts (`dev/xtask/explored.txt`), and takes `--bound 3`.
 
 use crate::campaign::{Flavour, build};
 use crate::{TaskResult, failed, shell};

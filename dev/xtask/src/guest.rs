@@ -1,4 +1,4 @@
-//! `cargo xtask guest` and `cargo xtask power`: build the server, and run it in a guest (`docs/internals/guest.md`).
+//! `cargo xtask guest` and `cargo xtask power`: build the server, and run it in a guest (`dev/guest/src/lib.rs`).
 
 use crate::copies::Copies;
 use crate::torture::{ServerBinaryArgs, server_binary};

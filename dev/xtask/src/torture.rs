@@ -1,4 +1,4 @@
-//! `cargo xtask torture`: builds the server, and passes it and the options to `seedfast-torture` (`docs/internals/torture.md`).
+//! `cargo xtask torture`: builds the server, and passes it and the options to `seedfast-torture` (`dev/torture/src/lib.rs`).
 
 use crate::campaign::{self, Flavour};
 use crate::{TaskResult, cannot, positive, shell, task};

@@ -157,7 +157,7 @@ fn the_manual_and_the_help_use_the_words_of_the_field() {
     ];
     // The help of `seedfast` is a page of the manual. That of the server is in these comments.
     let others = ["README.md", "CHANGELOG.md", "server/src/cli.rs", "server/src/offline/cli.rs"];
-    let about_directed_tests = ["stories.md", "state-machine.md", "CHANGELOG.md"];
+    let about_directed_tests = ["state-machine.md", "scenarios/src/story/", "CHANGELOG.md"];
     let mut found = Vec::new();
     for (name, text) in files(|name| name.starts_with("docs/") || others.contains(&name)) {
         // Released names and output stand in back quotes.

@@ -1,4 +1,29 @@
 //! What a cluster of programs needs to draw the default faults that protocols do not have.
+//!
+//! In a cluster with executables, any 14 consecutive seeds have these shares:
+//!
+//! | faults | with replicas | without |
+//! |---|--:|--:|
+//! | two or three long pauses | 2 | 2 |
+//! | up to four crashes or power losses of one program | 1 | 1 |
+//! | a rolling outage | 3 | 0 |
+//! | a long outage | 2 | 2 |
+//! | triggered crashes | 1 | 2 |
+//! | triggered cuts | 2 | 0 |
+//! | the usual rounds | 3 | 7 |
+//!
+//! The share of a kind that a cluster does not allow goes to another. A suite gets no light seeds.
+//!
+//! The budget for crashes and disk errors is 10,000 to 80,000 system calls for each ten seconds of faults, up to four
+//! times that.
+//!
+//! A cluster with a suite or operators has no triggers. In any other, their events are printed lines, syncs, packets
+//! and starts.
+//!
+//! | faults | only if |
+//! |---|---|
+//! | a server crashes at one of its next calls that change a file | no server's start costs more than 2,000 calls, and no program has a limit of restarts |
+//! | triggered cuts | the cluster has replicas (`docs/simulating/steering.md`) |
 
 use super::shapes::StrikeSite;
 use super::{FaultRule, FaultShape, HostKind, RuleSurface};

@@ -1,4 +1,4 @@
-//! How a runtime starts: its options, its templates (`docs/internals/starts.md`) and its bytecode.
+//! How a runtime starts: its options, its templates (`python/templates/`) and its bytecode.
 
 use crate::{LANGUAGES, words_of_all};
 use serde::Serialize;

@@ -1,4 +1,7 @@
 //! The process of a job, a fork of the thread that needs it.
+//!
+//! A job raises its soft limits to the hard ones, and resets its signal mask. An ignored `SIGCHLD` is reset in the
+//! whole process. Measuring the memory of executables and cleaning them up needs `CONFIG_PROC_CHILDREN`.
 #![expect(unsafe_code, reason = "the process is forked")]
 
 use super::messages::JobStream;

@@ -172,6 +172,16 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Changes every schedule after it was drawn, with random numbers from its seed. Faults may be added in any order.
+    ///
+    /// A protocol with an edit keeps the time of its heal. It gets the further faults of a `Protocol`, such as clock jumps
+    /// and long runs, only if it states an assumption.
+    ///
+    /// In the schedule, all triggers are one entry. The plain faults at the instant at which that entry ends are not
+    /// injected themselves: they list the faults that a trigger may inject into each node, with their longest durations.
+    /// So an edit that removes or shortens drawn faults does the same to triggered ones.
+    ///
+    /// Deleting a drawn fault can weaken the search, because each remaining entry then fires at most once. To keep the
+    /// full search, leave out a [family](Self::faults) or [`spare`](Self::spare) a node instead.
     pub fn edit_schedule(mut self, edit: impl Fn(&mut Schedule, &mut Draw) + Send + Sync + 'static) -> Self {
         self.simulation.edits.push(Arc::new(edit));
         self

@@ -1,6 +1,5 @@
-//! The two elections of `docs/simulating/protocols.md`: the example with its bug, and the fix.
+//! Two elections: that of `repro/examples/election.rs` with its bug, and the fix.
 
-use crate::fakes::read_text;
 use seedfast::prelude::*;
 
 #[expect(dead_code, reason = "only the example calls its `main`")]
@@ -87,16 +86,4 @@ fn one_leader_is_elected() -> impl Scenario {
     election()
         .eventually("elects", |log| !log.since_heal().is_empty())
         .within(std::time::Duration::from_secs(5))
-}
-
-#[test]
-fn the_manual_shows_this_code() {
-    let page = read_text(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/simulating/protocols.md"));
-    let sources = [include_str!("../../examples/election.rs"), include_str!("durable_election.rs")];
-    let blocks: Vec<_> =
-        page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    assert!(!blocks.is_empty());
-    for block in blocks {
-        assert!(sources.iter().any(|source| source.contains(block)), "no test runs this block:\n{block}");
-    }
 }

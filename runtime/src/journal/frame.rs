@@ -1,4 +1,33 @@
 //! The record frame: 104 bytes of header, then the payload. The log and the snapshot areas use the same one.
+//!
+//! | offset | bytes | field |
+//! |---|---|---|
+//! | 0 | 8 | checksum of bytes 8 to `length` |
+//! | 8 | 4 | `SFJR` |
+//! | 12 | 1 | format version, 1 |
+//! | 13 | 1 | kind: 1 promise, 2 vote, 3 learned, 4 note, 5 configuration, 6 snapshot piece |
+//! | 14 | 1 | flags: 1, the last of its group (of a piece: the snapshot's last) |
+//! | 16 | 4 | length: 104 and the payload |
+//! | 20 | 4 | group |
+//! | 24 | 16 | cluster |
+//! | 40 | 8 | slot; 0 for a promise; in a note 0, or that of a snapshot that was installed |
+//! | 48 | 8 | ballot |
+//! | 56 | 4 | epoch |
+//! | 60 | 4 | incarnation of its writer |
+//! | 64 | 8 | number, from 1, one more than the record before |
+//! | 72 | 8 | position: lap times log size plus offset in the log |
+//! | 80 | 8 | previous: the checksum of the record before |
+//! | 88 | 8 | mark: every record up to this number was durable when this was written; below its own number |
+//! | 96 | 8 | decided: everything below is decided, its values in records up to this one |
+//! | 104 | | payload: nothing for promise and note; for vote and learned 8 bytes of value id, then the value; a vote for the same value as the slot's previous vote ends after the id |
+//!
+//! A record is followed by zeros up to a multiple of 64 and lies within one segment.
+//!
+//! # Snapshot piece
+//!
+//! A record of kind 6 at a unit boundary of its area: number is the piece's index from 1, previous the checksum of the
+//! piece before (0 for the first), slot the snapshot's, mark, decided and ballot 0. Bit 63 of position is set, bit 62
+//! in area B, and the rest is the offset in the area: so it can never be mistaken for a record of the log.
 
 use super::layout::GRAIN;
 use crate::checksum::xxh3_64_with_seed;

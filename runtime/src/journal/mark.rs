@@ -1,4 +1,15 @@
 //! The separate copies of the durable mark, which store how far the log was durable when it became idle.
+//!
+//! | offset | bytes | field |
+//! |---|---|---|
+//! | 0 | 8 | checksum of bytes 8 to 64 |
+//! | 8 | 4 | `SFJD` |
+//! | 12 | 1 | format version, 1 |
+//! | 16 | 16 | cluster |
+//! | 32 | 4 | group |
+//! | 36 | 4 | incarnation of its writer |
+//! | 40 | 8 | number: every record up to it was durable |
+//! | 48 | 8 | the checksum of that record |
 
 use super::frame::VERSION;
 use super::layout::Identity;

@@ -1,4 +1,39 @@
 //! The metadata: two copies, updated one after the other, so that one of them is valid at every moment.
+//!
+//! | offset | bytes | field |
+//! |---|---|---|
+//! | 0 | 8 | checksum of bytes 8 to `length` |
+//! | 8 | 4 | `SFJM` |
+//! | 12 | 1 | format version, 1 |
+//! | 13 | 1 | origin: 1 founding, 2 replacement |
+//! | 16 | 4 | length: 200 and the configuration |
+//! | 20 | 4 | group |
+//! | 24 | 16 | cluster |
+//! | 40 | 8 | serial |
+//! | 48 | 4 | node |
+//! | 52 | 4 | incarnation of its writer; 0 from formatting |
+//! | 56 | 8 | generation, from 1 |
+//! | 64 | 8 | capacity of the device when it was formatted |
+//! | 72 | 4 | unit |
+//! | 76 | 4 | copy |
+//! | 80 | 4 | segments |
+//! | 88 | 8 | segment |
+//! | 96 | 8 | area |
+//! | 104 | 8 | promised: a ballot at least as high was promised |
+//! | 112 | 8 | decided: everything below is decided, its values in the snapshot or the log |
+//! | 120 | 8 | mark: every record up to this number was durable |
+//! | 128 | 8 | head: number of the oldest record that counts |
+//! | 136 | 8 | head: its position |
+//! | 144 | 8 | head: checksum of the record before it, 0 for number 1 |
+//! | 152 | 8 | snapshot: its slot |
+//! | 160 | 8 | snapshot: how many bytes of its area it takes |
+//! | 168 | 8 | snapshot: checksum of its last piece |
+//! | 176 | 8 | snapshot: digest of the state |
+//! | 184 | 4 | snapshot: pieces |
+//! | 188 | 4 | snapshot: 0 none, 1 in area A, 2 in area B |
+//! | 192 | 4 | configuration: epoch. A replica keeps the standing of its state (`docs/internals/paxos.md`) above the lowest byte |
+//! | 196 | 4 | configuration: its length |
+//! | 200 | | the configuration |
 
 use super::layout::{DeviceOrigin, Identity, Layout};
 use crate::checksum::xxh3_64_with_seed;

@@ -2,8 +2,8 @@
 //! every case.
 //!
 //! It is independent of Paxos (slots and ballots are numbers) and does no input or output: it submits chains of
-//! operations to an [`Outbox`](seedfast_boundary::Outbox) and receives their completions. `docs/internals/journal.md` has the format byte by
-//! byte, the decision table whose rows are `Row`, and the cost of each operation.
+//! operations to an [`Outbox`](seedfast_boundary::Outbox) and receives their completions. `docs/internals/journal.md` has the
+//! layout, the decision table whose rows are `Row`, and the cost of each operation.
 //!
 //! - `layout`: the owner of a device, the layout of its parts, formatting
 //! - `frame`, `metadata`, `mark`: the encodings

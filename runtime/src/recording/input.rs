@@ -1,4 +1,4 @@
-//! The encoding of inputs. The tags are those of the trace (`docs/internals/trace.md`), but the content is complete.
+//! The encoding of inputs. The tags are those of the trace (`sim/src/trace/mod.rs`), but the content is complete.
 
 use crate::buffer::Buffer;
 use crate::codec::{Malformed, Reader, Write};

@@ -5,7 +5,7 @@
 //! these turns have left room, and [`Input::EndOfBurst`] gets the last turn.
 //!
 //! Only then do the outputs of all these turns take effect, in order. So a burst costs the runtime one submission, and a
-//! crash loses a suffix of the outputs, as `docs/internals/boundary.md` allows.
+//! crash loses a suffix of the outputs, as `boundary/src/lib.rs` allows.
 
 use super::clients::Clients;
 use super::responses::BurstResponses;

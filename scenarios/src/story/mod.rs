@@ -22,6 +22,10 @@
 //! its own timeout has passed; hence the leader after n0 is n2 among three nodes, and n3 among five. [`script`] runs
 //! stories from text files. [`Replicated::story`](crate::replicated::Replicated::story) begins a story of a user's state
 //! machine, in which each word is a command.
+//!
+//! Messages take 1 ms, and nothing fails unless the story causes it. A proposal appends a word to one list, and does
+//! not wait for its response. A story panics when an invariant breaks, or when it has waited 20 simulated seconds for a
+//! condition.
 
 mod scene;
 pub mod script;

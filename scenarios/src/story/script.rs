@@ -43,6 +43,21 @@
 //! | `events`, `events WORD...` | shows the protocol's steps since the last time that contain all the words |
 //! | `forget` | discards the responses and events so far, so that they are not shown |
 //! | `reached PROBE` | fails unless the core's probe of that name was reached |
+//!
+//! `scenarios/stories/` has one such file for each hazard of the protocol. The first line must be a comment. A cluster
+//! has 1 to 7 replicas, and a time is a whole number with `us`, `ms` or `s`.
+//!
+//! `operator N` takes `snapshot`, `transfer [M]`, `drain`, `undrain`, `priority P`, `upgrade [force]`, `add M ADDRESS`,
+//! `replace OLD NEW ADDRESS` or `remove M`. `crash N` takes `process` wherever it takes `power`.
+//!
+//! # Rewriting the output
+//!
+//! ```text
+//! SEEDFAST_REWRITE=1 cargo test -p seedfast-scenarios --test stories
+//! ```
+//!
+//! This writes the current output into each file, so review the difference before you commit it. A broken invariant, a
+//! timeout or an invalid command still fails the test.
 
 use super::{FOR_EVER, Story, StorySettings};
 use seedfast_core::Duration;

@@ -1,6 +1,27 @@
 //! The file format of a backup: the parts in use of one device, each with its checksum (`docs/operating/backup.md`).
 //!
 //! A backup can be read like the original device. Ranges that it does not contain read as zeros.
+//!
+//! Numbers are little endian; bytes that are not listed are zero. Checksums are XXH3-64. Version 1.
+//!
+//! | offset | bytes | field |
+//! |---|---|---|
+//! | 0 | 8 | checksum of bytes 8 to 128, seeded with the eight bytes `SFBACKUP` as a number |
+//! | 8 | 8 | `SFBACKUP` |
+//! | 16 | 4 | format version, 1 |
+//! | 20 | 4 | how many parts |
+//! | 24 | 8 | length of the file |
+//! | 32 | 8 | content: checksum of the concatenated checksums of the parts |
+//! | 40 | 8 | when it was made, in seconds since 1970 |
+//! | 48 | 8 | length of the journal |
+//! | 56 | 4 | length of the identity |
+//! | 64 | 8 | checksum of the identity, seeded as the header's |
+//! | 128 | | the text of the file `identity` |
+//! | | | the parts |
+//!
+//! A part is a range of the journal, at most 1 MiB: checksum of the rest of the part, seeded with the part's index from
+//! 0 (8 bytes), offset in the journal (8), length (8), the bytes. Bytes that no part covers are zeros. The header is
+//! written last, after a sync: a file that begins with zeros was not finished.
 
 use super::medium::JournalSource;
 use crate::directory::private_file;

@@ -5,6 +5,9 @@
 //! depend on the size of any device, and the sizes here may be estimates.
 //!
 //! This module tracks the size of the state, and [`admission`] has the decision table.
+//!
+//! A command is admitted if it adds nothing, or if the state, its growth and four times the growth in flight fit. The
+//! factor covers proposals that the next leader does not see.
 
 mod admission;
 

@@ -26,8 +26,8 @@ pub(super) const TEST: &str = "first-build.tests";
 /// The README's first command up to release 0.1.4.
 const FORMER_MAIN_JOB: &str = "cargo run --release -- run";
 
-/// The page that recommends a profile for the tests of programs, and its path in release 0.1.1.
-const MANUALS: [&str; 2] = ["docs/simulating/programs.md", "docs/host.md"];
+/// The page that recommends a profile for the tests of programs, and its paths in earlier releases.
+const MANUALS: [&str; 3] = ["examples/services/README.md", "docs/simulating/programs.md", "docs/host.md"];
 
 /// Measures the manual's service test. Both trees build the service of this tree's manual.
 pub(super) fn service(runs: u64, against: &str, figures: &mut Figures) -> TaskResult {

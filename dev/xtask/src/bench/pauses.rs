@@ -1,4 +1,4 @@
-//! Measures pauses of writes with `cargo xtask torture` (`docs/internals/torture.md`), and reads them from its report.
+//! Measures pauses of writes with `cargo xtask torture` (`dev/torture/src/lib.rs`), and reads them from its report.
 //!
 //! - `failover.median_ms`, `failover.p90_ms`, `failover.longest_ms`: when all replicas are killed and restarted
 //! - `handover...`: the same for a planned transfer of the leadership

@@ -1,4 +1,16 @@
 //! Measures which code of `core` and `kv` the default seeds never execute, and requires a reason for each such function.
+//!
+//! `cargo xtask coverage` runs 20,000 seeds. It needs `llvm-cov` and `llvm-profdata` of the LLVM that `rustc -vV` names,
+//! as in conda-forge's `llvm-tools`.
+//!
+//! A `»` marks each untaken branch, including the error of a `?` and an omitted `else`. Add a plan that reaches it,
+//! delete it, or give a reason in `dev/xtask/coverage/reasons.toml`. The reasons are model-labelled.
+//! `--keep --seeds 1000` adds to the earlier runs.
+//!
+//! - Generic code counts as taken if any instance is. Tests, the arguments of assertions, and functions from macros
+//!   need no reason.
+//! - A reason covers all functions of that name in its file, including later branches. So read `--all` after a change.
+//! - Seeds begin at a random base, so a rare branch may be reached in only some runs.
 
 mod functions;
 mod reasons;

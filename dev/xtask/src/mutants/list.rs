@@ -1,4 +1,4 @@
-//! The list of mutants: `scenarios/mutants/*.toml`, written by hand (`docs/internals/mutants.md` has an example).
+//! The list of mutants: `scenarios/mutants/*.toml`, written by hand (the parent module has an example).
 
 use crate::campaign::SimulatorProgram;
 use crate::{TaskError, TaskResult, cannot, lines, shell};

@@ -3,6 +3,63 @@
 //! The lists in `scenarios/mutants/` (`list.rs`) are planted and built once (`builder.rs`), and one search (`search.rs`)
 //! serves all tasks: `mutants` scores the default mix, `bugs` checks the mutants that have an `expect`, and `harmless`
 //! the changes that no judge may object to. Results are cached, so that an interrupted search continues where it stopped.
+//!
+//! A *mutant* is a small realistic bug, written as an edit of the source in `scenarios/mutants/*.toml`. A *planted bug*
+//! is a mutant with an `expect`, which names the invariants that have to detect it. A judge is trusted only after it
+//! has detected one.
+//!
+//! ```text
+//! cargo xtask mutants                       # the lists: 5,000 seeds of the default mix for each mutant
+//! cargo xtask mutants --sample 150 --seeds 2000  # the score: mutants that are drawn at random
+//! cargo xtask bugs                          # each planted bug in its scenario: five ranges of 5,000 seeds
+//! cargo xtask harmless                      # retunings to which no judge may object: 2,000 seeds each
+//! ```
+//!
+//! # Method
+//!
+//! All mutants share one build, in which `SEEDFAST_MUTANT=ID` enables one. A mutant is caught by any failure that the
+//! original does not have on the same seed, including a hang, nondeterminism or more than 6 GiB of memory. Contracts
+//! and early judges such as the audit (`docs/internals/paxos.md`) would hide the oracles, so a run with contracts off
+//! disables both (`SEEDFAST_ONLY_ORACLES`).
+//!
+//! `mutants` fails if less than 95 % are caught, if an `equivalent` one is, or if one survives that campaigns once
+//! missed (its `source` begins with `M`). `bugs` fails if a median exceeds `--seeds`, or if no range violates an
+//! expected invariant.
+//!
+//! # Adding one
+//!
+//! Append a mistake that a programmer could make to a list:
+//!
+//! ```toml
+//! [[mutant]]
+//! id = "session-busiest-evicted"
+//! bug = "A new session evicts the one that was used last."
+//! expect = [{ invariants = ["I24"] }]
+//! file = "core/src/paxos/sessions.rs"
+//! old = 'min_by_key'
+//! new = 'max_by_key'
+//! ```
+//!
+//! `old` has to occur exactly once, and `dev/xtask/src/mutants/list.rs` explains the other fields. A `source` such as
+//! `P01` or `S06` marks a textbook mistake or another project's public bug. To debug a mutant,
+//! `cargo xtask mutants ID --apply` edits the working tree.
+//!
+//! # Harmless changes
+//!
+//! A judge that objects to every change would catch every mutant. So the retunings in `scenarios/harmless.toml` have to
+//! alter a trace and still pass.
+//!
+//! # Random samples
+//!
+//! `--sample N` draws small changes of Paxos and the store, such as a constant condition or a missing statement. It
+//! leaves out macros, constant functions and text that occurs twice in a function.
+//!
+//! A mutant is *equivalent* if no input makes an output differ, other than by moving a heuristic's threshold by one
+//! unit. Code that campaigns merely do not reach is not equivalent. `dev/xtask/equivalent.toml` has a model-labelled
+//! reason for each.
+//!
+//! A model wrote the three `blind-` lists without seeing a plan or a judge.
+//! `cargo xtask mutants blind-store --seeds 2000` has to catch 85 % of that list.
 
 pub(crate) mod bugs;
 mod builder;
@@ -46,7 +103,7 @@ pub(crate) struct MutantsArgs {
     /// Make the edits of one mutant in the working tree instead, to debug it or to run tests with it
     #[arg(long, conflicts_with = "check")]
     apply: bool,
-    /// Write the rates of a sample to docs/internals/mutants.md, and the median to benchmarks.md
+    /// Write the rates of a sample to docs/internals/testing.md, and the median to benchmarks.md
     #[arg(long)]
     write_docs: bool,
     /// Search N ranges of each mutant's own scenario instead, and print medians with contracts on and off
@@ -65,7 +122,7 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     let (mut all, mut names) = (list::read()?, args.names.clone());
     if args.write_docs && !names.is_empty() {
         return cannot(
-            "docs/internals/mutants.md has the rate of a whole sample; --write-docs takes no names",
+            "docs/internals/testing.md has the rate of a whole sample; --write-docs takes no names",
         );
     }
     let draw = args.draw.unwrap_or_else(|| RandomState::new().hash_one(0) >> 32);

@@ -78,16 +78,16 @@ impl SampleScore<'_> {
         format!("{survivors}{}\nMedian CPU time until a bug is caught: {}", self.rates(), self.median())
     }
 
-    /// Writes the rates to the page on mutants, and the median to that of the benchmarks.
+    /// Writes the rates to the page on testing, and the median to that of the benchmarks.
     pub(super) fn publish(&self) -> TaskResult {
         let (count, seeds, draw) = (self.results.len(), self.seeds, self.draw);
         let head = format!(
             "\n`cargo xtask mutants --sample {count} --seeds {seeds} --draw {draw}`\n\n{}.\n\n",
             bench::origin()?
         );
-        replace_generated("docs/internals/mutants.md", MARK, &format!("{head}{}\n\n", self.rates()))?;
+        replace_generated("docs/internals/testing.md", MARK, &format!("{head}{}\n\n", self.rates()))?;
         let figure =
-            format!("median CPU time over {} [random mutants](mutants.md#random-samples)", self.bugs());
+            format!("median CPU time over {} [random mutants](testing.md#random-samples)", self.bugs());
         let table = format!("{head}| figure | value |\n|---|--:|\n| {figure} | {} |\n\n", self.median());
         replace_generated("docs/internals/benchmarks.md", MARK, &table)
     }

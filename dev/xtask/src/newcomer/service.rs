@@ -5,7 +5,7 @@ use crate::{TaskError, TaskResult, failed, shell};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const PAGE: &str = "docs/simulating/programs.md";
+const PAGE: &str = "examples/services/README.md";
 /// The name that the manual gives to the crate.
 const NAME: &str = "shop";
 /// The name that the manual's dependency line expects of the checkout.

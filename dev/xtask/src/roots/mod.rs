@@ -1,5 +1,14 @@
-//! `cargo xtask roots`: runs the simulator with the glibc and the programs of several releases of Debian
-//! (`docs/internals/roots.md`).
+//! `cargo xtask roots`: runs the simulator with the glibc and the programs of several releases of Debian.
+//!
+//! The model of Linux depends on the machine's glibc. `cargo xtask roots` therefore repeats its tests, and the manual's
+//! cluster (`docs/simulating/executables.md`), inside root file systems of Debian 12, 13 and unstable. CI does that for
+//! unstable.
+//!
+//! `--readme` runs the README's commands inside the root instead. Use it for a root whose glibc is older than the
+//! machine's.
+//!
+//! The task needs apt and root privileges, and caches the roots for a week in `seedfast/roots/` of `~/.cache`. All use
+//! the machine's kernel and processor, so features that need newer ones are not tested.
 
 pub(crate) mod debian;
 

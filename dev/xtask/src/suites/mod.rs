@@ -1,6 +1,13 @@
 //! `cargo xtask suites`: runs the tests of other projects on the real kernel and in the model, and compares the outcomes.
 //!
 //! A test that passes natively has to pass in the model too, or to end the run as `unsupported`.
+//!
+//! The task runs 23 modules of CPython's tests and four packages of Go's (with `micromamba`). The exceptions are
+//! `TestUnshareUidGidMapping`, which skips, and `test_can_interrupt_tight_loops`, which ends as `spin` or, on a fast
+//! processor, fails the task.
+//!
+//! `--faults SEED` adds pauses and preemption. A test of a duration may then fail, but a crash, hang or wrong result is
+//! a defect.
 
 mod cpython;
 mod go;

@@ -1,4 +1,4 @@
-//! Reads the protocol's events (`docs/internals/trace.md`), and writes them as a TLA+ module. The translation changes
+//! Reads the protocol's events (`scenarios/src/judging/oracles/events.rs`), and writes them as a TLA+ module. The translation changes
 //! only the notation: every judgement is in `spec/Trace.tla`.
 
 use serde::Deserialize;

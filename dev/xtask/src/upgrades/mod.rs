@@ -1,4 +1,7 @@
 //! `cargo xtask upgrades`: builds the server of each release from git, and simulates its upgrade to this tree's.
+//!
+//! Three replicas are upgraded under faults. A client checks the commands of every version, and no replica may raise an
+//! alarm. As a control, the upgrade from 0.1.1 to 0.1.2 has to fail.
 
 mod ambiguous;
 mod client;

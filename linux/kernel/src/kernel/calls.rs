@@ -1,4 +1,51 @@
 //! How a subject declares its table of system calls.
+//!
+//! # Adding a system call
+//!
+//! 1. Write a case in `host/tests/linux/` that makes the call and prints its results, also for bad arguments.
+//!    `cargo test -p seedfast-host --test linux -- NAME` runs it on the real kernel, as a function and as an
+//!    executable, and shows where the lines differ.
+//! 2. Add a row to the table of the call's subject, such as `machine.rs`. Remove it from `optional.rs` if it is listed
+//!    there.
+//!
+//!    ```text
+//!    /// The bytes come from the seed.
+//!    SYS_getrandom(to: Address, length: Length, flags: RandomFlags) => { .. };
+//!    ```
+//!
+//! 3. Declare its flags with `flags!`, and its commands with `choices!` (`base/arguments.rs`). A value that they do not
+//!    list is refused.
+//! 4. Write the logic as a method of the state that it changes, and pass it the `Caller`. Calls of files get a
+//!    `FileCall`, and those of sockets a `SocketCall`. Only a call that concerns several subsystems is a method of
+//!    `Kernel`.
+//! 5. `UPDATE_EXPECT=1 cargo test -p seedfast-kernel manual` writes the page of calls (`docs/simulating/calls.md`)
+//!    again.
+//!
+//! # What the nodes share
+//!
+//! Put what the plan or the user decides into `ClusterSettings`, and what changes during a run into `ClusterProgress`.
+//! A seed that continues a shared boot replaces the first and keeps the second.
+//!
+//! # The program's memory
+//!
+//! `caller.get::<T>(address)` reads a whole structure, and `put_value` or `put_struct` writes one. `bytes` and
+//! `writable` lend a range. Each fails with `EFAULT` unless the program itself could make the access. List a new
+//! structure of `libc` or `linux-raw-sys` in `linux/kernel/src/platform/sys_plain.rs`.
+//!
+//! The check misses a function's pointers into the heap that it shares with the simulator, and pointers with the tag of
+//! a ring's copies. To reach the memory of another process, use `in_process`, because memory moves between processes
+//! after `vfork`.
+//!
+//! # Calls that wait
+//!
+//! A handler never blocks. It returns `CallStop::Wait` and later runs again from its beginning, so it records in
+//! `caller.call.phase` each step that it must not repeat.
+//!
+//! Code that may let a waiting call continue has to call `objects.wake` or `objects.notify`. With
+//! `SEEDFAST_CHECK_WAKEUPS=1`, a kernel panics at a missed wakeup.
+//!
+//! Any call may stop or end its process, so a loop over threads checks `is_caller_active` before each attempt. The
+//! deadlines of a stopped process and its rings must not set the node's timer, or no time would pass.
 
 use super::Kernel;
 use super::base::CallResult;

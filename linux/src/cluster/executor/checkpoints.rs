@@ -2,6 +2,22 @@
 //!
 //! The runs of one test with a fault at one request are equal until that request. So a run stops shortly before it, and
 //! takes a checkpoint if that pays. A later run continues from there with its own fault.
+//!
+//! A job takes checkpoints before the test's first request and before that of the fault, if they save enough real time.
+//! They form a tree below the boot, of which old and cheap leaves are evicted. A finding is confirmed without them.
+//!
+//! Functions, a lack of memory or descriptors, and resizing a privately mapped file prevent such checkpoints.
+//! `SEEDFAST_LOG_STARTS=1` logs them, and `SEEDFAST_FORCE_CHECKPOINTS=1` takes them regardless of time.
+//!
+//! # Booting once
+//!
+//! With `Cluster::boot_once`, the warm-up has a fixed seed and no faults. A job runs it once, freezes its processes and
+//! copies its shared memory. Each seed continues in forks of those processes, and copies the pages of files that it
+//! writes. A diagnostic replay runs the boot itself, and has the same trace. The first job also measures the warm-up,
+//! so a boot must not depend on its length until all servers are ready.
+//!
+//! Jobs also share up to 1 GiB of scanned executables and Python bytecode. Both are computed outside the run, so no
+//! trace depends on that cache.
 
 use super::requests;
 use super::serving::{RunStart, next_request, variant_of};

@@ -1,7 +1,14 @@
-//! Checks that a failure is not caused by a cached start (`docs/internals/starts.md`, "Failures").
+//! Checks that a failure is not caused by a cached start.
 //!
 //! A cold start also shifts times and draws, so one cold run that passes proves nothing: a real race would often
 //! disappear too. A failure is the cache's if it stays frequent under other draws and delays, and no cold run has it.
+//!
+//! Seedfast therefore varies the timing until the cached start has failed eight times, and runs as many cold
+//! variations.
+//!
+//! It reports the failure if any cold run has it, or if less than about a fifth of the cached runs do. Otherwise it
+//! blames the cache, and repeats the seed cold. Such a replay needs `SEEDFAST_COLD_START` if its trace exceeds 8 MiB.
+//! `replay --until` before the failure, and the search for a request's sender, still use cached starts.
 
 use crate::cluster::Cluster;
 use crate::job::messages::{JobQuery, JobRequest, JobResponse, RunControl};

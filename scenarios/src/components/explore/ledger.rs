@@ -13,7 +13,7 @@ use seedfast_core::journal::{RecordKind, Restored, Snapshot, SnapshotFound};
 use seedfast_core::random::mix;
 use std::fmt;
 
-/// The rules that a recovered journal must satisfy, numbered as in `docs/internals/explore.md`.
+/// The rules that a recovered journal must satisfy, numbered as in the parent module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rule {
     /// J1: every acknowledged record is recovered.

@@ -1,5 +1,52 @@
 //! The protocol trace: one JSON object for each step, in the world's total order. A specification can be checked
-//! against it. `docs/internals/trace.md` defines every field.
+//! against it.
+//!
+//! Every line has `e` (what), `t` (true time in nanoseconds), `g` (group), `n` (node) and `i` (incarnation); the first
+//! line, `config`, has no node. A ballot `b` is an integer, round times 256 plus node; a slot `s` is an integer; a
+//! value `v` and a digest `d` are 16 hex digits, the value's XXH3-64.
+//!
+//! `cargo xtask traces` checks these lines against a TLA+ specification (`spec/README.md`).
+//!
+//! Integers fit into 31 bits, except `t`, which needs up to 53, the `r` of `durable` in an old cluster, and ballots
+//! after a stray message has raised them. The order of the lines is the order of the steps, whatever `t` says. A
+//! command is `[session, number]`; the export numbers both from 1, in the order in which they first appear. Session 0
+//! stands for requests for a new session: they occur in batches and in `propose`, but never in `apply`, because they
+//! are not commands of the state machine.
+//!
+//! | e | further fields | when |
+//! |---|---|---|
+//! | config | `voters` as `[nodes]` | once, first: the nodes that vote; a quorum is a majority of them |
+//! | start, crash | none | an incarnation begins; it ends |
+//! | restart | `b` promised, `s` (below it a snapshot stands in for votes), `acc` as `[[slot, ballot, value], ...]` | recovery is done; `acc` may hold votes that were never replied to |
+//! | prepare | `b`, `s` (report votes from here on) | phase 1a leaves |
+//! | promise | `b`, `s` (the prepare's, or the first slot that is not trimmed if that is higher), `acc` every vote at or above `s`, `volatile` as `[slots]` of the votes in `acc` under `b` itself | phase 1b is sent; a node's own when it is durable. A vote that was sent in `acc` is still there after every restart, unless its slot is in `volatile` |
+//! | leader, step-down | `b` | a quorum promised; the office ended |
+//! | propose | `b`, `s`, `v`, `q` an array of the nodes whose promises were counted, `c` as `[[session, sequence], ...]` | phase 2a is decided upon |
+//! | accept | `b`, `s`, `v` | phase 2b leaves; a node's own when it is durable; a retransmitted reply repeats it |
+//! | remote-vote | `b`, `s`, `v`, `of` | the leader counts a durable one-sided write as the vote of node `of`. That node's `restart` lacks the vote until it has read its region, but its promises have it |
+//! | decide | `s`, `v` | this node knows the slot decided |
+//! | apply | `s`, `v`, `w` the wall-clock time passed to the state machine, in nanoseconds, as text, `d` digest after it, `c` commands that took effect | the slot is applied |
+//! | ask | `b`, `s` (everything below has to be applied), `r` the round of heartbeats that is to confirm it | a linearizable read reaches the leader of `b`; the round begins later |
+//! | read | `b`, `s`, `r` as in its `ask` (`s` is higher if the read waited for a newer timestamp), `q` an array of the nodes that confirmed round `r` or a later one, the leader included | a linearizable read is served |
+//! | refused | `from`, `why` (1 damage, 2 version, 3 cluster, 4 group, 6 sender, 7 kind, 8 implausible) | a frame is refused |
+//! | halt | `cause` (1 the device failed, 2 durable data is missing, 3 the device belongs to another node, 4 it is full), `why` | the process stops itself |
+//! | snapshot | `s`, `d` digest of the state in it: that of the `apply` of slot `s` - 1 | a snapshot of what is below `s` is durable, and so is the reference to it |
+//! | install | `s`, `d` digest of the restored state | state machine and sessions were replaced by those of the durable snapshot of what is below `s`: after a restart, or after a transfer |
+//! | trim | `s` | what the node knew of the slots below is forgotten; its durable snapshot stands in for it |
+//! | durable | `r` | the records of the journal up to this number are durable; a checker of the protocol can skip it |
+//! | amnesiac | none | the node lost its promises and votes, and is only a learner; in each of its incarnations, before `restart` |
+//! | stop-sign | `v`, and the fields of `configure` | before the `propose` of a value that ends the configuration |
+//! | configure | `epoch`, `s` its first slot, `voters`, `members` (with the learner) | the node enters a configuration after the first, or has restarted in it |
+//! | truncated | none | the events passed 64 MiB and end here |
+//!
+//! While a promise is being written, its node may already vote under the same ballot, and `volatile` lists those slots.
+//! Losing such a vote is safe, because it only reports the leader's own proposal back to it, and counts only with its
+//! `accept`.
+//!
+//! A read is linearizable if `q` is a quorum, none of its members had promised a higher ballot before the `ask`, and
+//! `s` is above every slot that was applied before the `ask`. With `r` = 0 the leader held a lease, and `q` has no
+//! meaning. Reads at followers have no event; in a history, one that was allowed to be stale and was so is a `fail`
+//! with the cause `stale-read`.
 
 use super::step::{Commands, Votes};
 use super::{By, ProtocolStep};

@@ -1,7 +1,7 @@
 //! Cached starts: `execve` of an interpreter continues in a fork of a *template*, which has loaded the program's libraries.
 //!
 //! A template is a pure function of its [`TemplateRequest`], because a [kernel of its own](builder) builds it. So a run is
-//! the same whether it finds a template in the job's cache or builds it. `docs/internals/starts.md` has the rules.
+//! the same whether it finds a template in the job's cache or builds it. `seedfast-languages` has the rules.
 
 mod builder;
 

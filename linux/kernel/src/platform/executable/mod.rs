@@ -1,6 +1,26 @@
 //! Runs the threads of executables, each process of which has a real process with one real thread.
 //!
-//! `docs/internals/executables.md` describes the mechanism. The kernel's side of it is `kernel/processes`.
+//! Syscall User Dispatch traps the system calls of such a process. Its threads, signals and descriptors exist only in
+//! the model of Linux. This needs no privilege, hypervisor or `ptrace`. **It is no sandbox:** the simulator's memory is
+//! mapped in every process, and a wild store can damage it. The kernel's side is `kernel/processes`.
+//!
+//! # The simulator moves to the program
+//!
+//! Passing each call to another process would cost two context switches and a copy. So the simulator keeps its statics,
+//! heap and stack in shared memory, and continues inside the process that has trapped. It migrates, by a futex, only
+//! when it needs another process. Frequent calls are patched into jumps, which avoids the trap.
+//!
+//! # What would differ between runs
+//!
+//! - The model chooses addresses, `AT_RANDOM`, and the inode numbers, times and order of files. Only the sources for
+//!   which a runtime caches bytecode keep their times.
+//! - `cpuid`, `rdrand` and `rdseed` are patched, `rdtsc` is trapped, and a vDSO reads the simulated clocks.
+//! - The seed decides which thread runs next.
+//! - A loop without calls is single-stepped, and preempted in a fixed state of its cycle. If it has none, the run is
+//!   repeated with preemptions after fixed numbers of steps.
+//!
+//! `fork` takes 0.2 ms of simulated time, `execve` 2 ms, and reading the clock a nanosecond. A thread that keeps
+//! reading the clock pauses for up to 1 ms, so that calibration loops end.
 
 pub(crate) mod atomics;
 pub(crate) mod breakpoints;

@@ -1,4 +1,22 @@
 //! Runs functions of the test as programs. Their threads are coroutines in the process of the job.
+//!
+//! # Details of glibc
+//!
+//! Functions share the test's glibc, and the simulator relies on some undocumented details of it. It checks these, and
+//! exits with 2 if one differs:
+//!
+//! - The loader keeps its pointers to the vDSO in `_rtld_global_ro` (`sys_libc.rs`).
+//! - A signal handler returns through a `syscall` at the start of its restorer (`sys_traps.rs`).
+//! - Thread attributes without a stack report one that ends at address 0 (`sys_pthread.rs`).
+//! - A thread's control block has its list links before its id (`sys_stack.rs`).
+//!
+//! It also assumes that:
+//!
+//! - `__libc_malloc` exists, and handlers are registered through `__cxa_atexit`, `__cxa_thread_atexit_impl` and
+//!   `__register_atfork`.
+//! - A thread gets its state for `getrandom` at its first call. Only a test checks this.
+//! - Only known libraries and functions keep state (`sys_statics.rs`). The second run of a seed reveals others.
+//! - A mutex has its usual fields, also in executables. Otherwise a deadlock shows only as a hang.
 
 pub mod imports;
 mod stub_resolver;

@@ -70,7 +70,7 @@ unsafe fn generate() -> i64 {
     value.into()
 }
 
-/// Returns the sentence for a glibc that lacks a property which `docs/internals/machine.md` lists.
+/// Returns the sentence for a glibc that lacks a property which the parent module lists.
 pub(crate) fn unsupported_glibc(difference: &str) -> String {
     format!(
         "Seedfast cannot run programs with glibc {}, because {difference}: use a newer Seedfast, or a container with \

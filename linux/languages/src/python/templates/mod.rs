@@ -1,5 +1,57 @@
 //! What a command line of Python runs, and how a template gets its hook. Source: "Command line and environment" in the
 //! manual of Python.
+//!
+//! Most of the CPU time of a seed with Python goes into importing the same libraries again, for each client, test and
+//! restart. So a job keeps *templates*: frozen interpreters that have imported a program's libraries. `execve`
+//! continues in a fork of one. The script, and the modules beside it or in `PYTHONPATH`, always run after the fork,
+//! with the node's clock, process id and random bytes, and under its faults.
+//!
+//! Set `SEEDFAST_LOG_STARTS=1` for `seedfast` to see how each program started. `SEEDFAST_COLD_START=1` in a program's
+//! `env` turns its cache off.
+//!
+//! # A start
+//!
+//! A template has the leading imports of the script and its modules, up to the first statement that is no definition,
+//! such as `load_dotenv()`. For Uvicorn, Gunicorn, Celery and arq, that includes the application's. It is built outside
+//! the run, so a hit and a miss give the same trace.
+//!
+//! The template ends before any import that has a side effect, or in which a module outside the standard library reads
+//! a clock, a process id or random bytes, or looks for the program, as through `sys.path` or `__main__`. The program
+//! executes the remaining imports itself, so no crash point is lost. The standard library renews its state as after any
+//! fork, but other handlers of `os.register_at_fork` run only for the program's own forks.
+//!
+//! A fork keeps the seed of `hash()`, so no template is used twice in one run. A server's nth restart has the same one
+//! in all seeds, and a client draws one of three. A job keeps at most 96 templates and 512 MiB.
+//!
+//! # What starts cold
+//!
+//! - Every runtime but CPython. Node.js, Go and the JVM have threads before they load the program, and do not survive a
+//!   fork.
+//! - Servers during the warm-up, a node's starts after its 16th in a run, and one in 32 other starts.
+//! - Python with options other than `-bBOqsu`, with a `sitecustomize` of its own, with gevent or eventlet, or under
+//!   `max_memory`.
+//! - A process whose standard streams are files, sockets or terminals.
+//! - A start whose interpreter or libraries were copied with `files`, or written by the node. That includes an editable
+//!   installation whose directory is copied.
+//! - The runner of a suite, which the shared boot holds instead.
+//!
+//! # Limits
+//!
+//! The guards do not see the following differences. A failure that one of them causes is checked against cold starts
+//! (`linux/src/cluster/executor/cold_starts.rs`).
+//!
+//! - Libraries are imported before the program's own definitions, which include decorators and calls of classes. If one
+//!   of those changes what a later import does, set `SEEDFAST_COLD_START`. The same holds for the modules that Celery
+//!   and asyncio load at their first use.
+//! - A value that native code reads while it is imported, such as the key of a hash table, stays that of the template.
+//!   So does one that a library reads through an attribute of another name, as in `self.clock()`.
+//! - During its import, a library finds the program neither in `sys.modules` nor on the stack. Handlers of
+//!   `pthread_atfork` run for the template's forks.
+//! - `gc.get_objects()` omits the objects of the template, and `/proc/self/environ` shows the `PYTHONPATH` of the hook.
+//!
+//! Libraries in `PYTHONPATH` count as the program, and are not cached. A program that is installed counts as a library.
+//! The workers of `uvicorn --workers` import the application themselves. Arguments and variables that differ in each
+//! seed need a template for each seed.
 
 mod imports;
 mod statements;
