@@ -91,17 +91,17 @@ fn rounded(value: f64) -> String {
     text
 }
 
-/// Names the commit and the machine of a measurement.
+/// Names the version and the machine of a measurement.
 pub(crate) fn origin() -> TaskResult<String> {
-    Ok(format!("{}; {}", commit()?, machine()))
+    Ok(format!("{}; {}", version()?, machine()))
 }
 
-/// Names the commit that was measured.
-fn commit() -> TaskResult<String> {
+/// Names the version that was measured.
+fn version() -> TaskResult<String> {
     let git = |line: &str| shell::text(shell::command("git").args(line.split(' ')));
     let is_clean = git("status --porcelain --untracked-files=no -- :!*.md")?.is_empty();
     let changes = if is_clean { "" } else { " with uncommitted changes" };
-    Ok(format!("Commit {}{changes}", git("rev-parse --short HEAD")?.trim()))
+    Ok(format!("Version {}{changes}", env!("CARGO_PKG_VERSION")))
 }
 
 /// Describes this machine, without anything that identifies it.
