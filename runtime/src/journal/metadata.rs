@@ -31,7 +31,7 @@
 //! | 176 | 8 | snapshot: digest of the state |
 //! | 184 | 4 | snapshot: pieces |
 //! | 188 | 4 | snapshot: 0 none, 1 in area A, 2 in area B |
-//! | 192 | 4 | configuration: epoch. A replica keeps the standing of its state (`docs/internals/paxos.md`) above the lowest byte |
+//! | 192 | 4 | configuration: epoch. A replica keeps the standing of its state (`core/src/paxos/standing.rs`) above the lowest byte |
 //! | 196 | 4 | configuration: its length |
 //! | 200 | | the configuration |
 

@@ -1,4 +1,4 @@
-//! Selects the seeds of executables whose default faults are triggers (`docs/protocols/search.md`).
+//! Selects the seeds of executables whose default faults are triggers (`harness/src/rules/programs.rs`).
 
 use crate::cluster::{Cluster, ProgramSpec};
 use seedfast_harness::__private::{RuleSurface, SEED_CYCLE, triggered_schedule};
