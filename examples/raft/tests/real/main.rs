@@ -1,7 +1,8 @@
 //! Three real processes take writes while they are killed. `RAFT_WRITES` sets the number of writes.
 #![cfg(feature = "sim")]
-#![expect(clippy::disallowed_methods, reason = "these processes run in real time")]
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "these processes run in real time")]
 
+mod devices;
 mod nodes;
 
 use nodes::RealNodes;

@@ -17,23 +17,28 @@ pub(crate) struct RealNodes {
 impl RealNodes {
     /// Formats `count` nodes with devices of 16 MiB, and starts them.
     pub(crate) fn new(program: &str, directory: &Path, count: u8) -> Self {
+        Self::with_sizes(program, directory, &vec!["16MiB"; count.into()])
+    }
+
+    /// Formats a node for each value of `--size`, and starts them.
+    pub(crate) fn with_sizes(program: &str, directory: &Path, sizes: &[&str]) -> Self {
+        let mut nodes = Self::unformatted(program, directory, sizes.len() as u8);
+        for (node, size) in sizes.iter().enumerate() {
+            let format = format!("format --id {node} --size {size} --cluster {}", nodes.cluster);
+            run_to_success(&mut nodes.command(&format)).expect("the node is formatted");
+        }
+        (0..sizes.len() as u8).for_each(|node| nodes.start(node));
+        nodes
+    }
+
+    /// Only chooses the addresses.
+    pub(crate) fn unformatted(program: &str, directory: &Path, count: u8) -> Self {
         let entry = |node| {
             let ports = PortPool::TESTS.free_ports(2).expect("ports are free");
             format!("{node}=127.0.0.1:{}/{}", ports[0], ports[1])
         };
         let cluster = (0..count).map(entry).collect::<Vec<_>>().join(",");
-        let mut nodes = RealNodes {
-            program: program.into(),
-            directory: directory.into(),
-            cluster,
-            running: BTreeMap::new(),
-        };
-        for node in 0..count {
-            let format = format!("format --id {node} --size 16MiB --cluster {}", nodes.cluster);
-            run_to_success(&mut nodes.command(&format)).expect("the node is formatted");
-        }
-        (0..count).for_each(|node| nodes.start(node));
-        nodes
+        RealNodes { program: program.into(), directory: directory.into(), cluster, running: BTreeMap::new() }
     }
 
     /// Returns the program with the words of `line`.
@@ -49,7 +54,8 @@ impl RealNodes {
 
     /// Starts a node, which records into `recordings`.
     pub(crate) fn start(&mut self, node: u8) {
-        let mut serve = self.command(&format!("serve --id {node} --record recordings"));
+        let mut serve =
+            self.command(&format!("serve --id {node} --cluster {} --record recordings", self.cluster));
         self.running.insert(node, ChildProcess::spawn(&mut serve, &self.log(node)).expect("the node starts"));
     }
 
