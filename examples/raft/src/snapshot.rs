@@ -18,6 +18,8 @@ const MAX_LAG: u64 = 1 << 20;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct StorePart {
     last: EntryId,
+    /// The leader's present commit index, so that the follower does not count as ready with the snapshot alone.
+    commit: u64,
     cluster: ClusterDecisions,
     /// The number of keys in all parts.
     keys: u64,
@@ -28,7 +30,14 @@ pub struct StorePart {
 
 impl StorePart {
     pub(crate) fn whole(last: EntryId, pairs: StorePairs) -> Self {
-        StorePart { last, cluster: ClusterDecisions::default(), keys: pairs.len() as u64, after: None, pairs }
+        StorePart {
+            last,
+            commit: last.index,
+            cluster: ClusterDecisions::default(),
+            keys: pairs.len() as u64,
+            after: None,
+            pairs,
+        }
     }
 }
 
@@ -67,14 +76,21 @@ impl FollowerProgress {
         RaftMessage::Part {
             term,
             id,
-            part: StorePart { last, cluster: store.cluster, keys: store.keys, after, pairs },
+            part: StorePart {
+                last,
+                commit: state.commit,
+                cluster: store.cluster,
+                keys: store.keys,
+                after,
+                pairs,
+            },
         }
     }
 }
 
 impl Raft {
     pub(crate) fn on_part(&mut self, leader: NodeId, id: u64, part: StorePart, cx: &mut Cx) {
-        self.follow_leader(leader, part.last.index, cx);
+        self.follow_leader(leader, part.commit, cx);
         // A log that contains the snapshot's last entry is kept, because its later entries may have been acknowledged.
         if self.storage.state().contains(part.last) {
             return self.acknowledge(leader, id, part.last.index, cx);
