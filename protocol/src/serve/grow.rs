@@ -10,6 +10,7 @@ use crate::log::OfflineLog;
 use clap::Args;
 use seedfast_boundary::{Completion, Failure, NodeId, Pool, Range, Step};
 use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::__private::launcher::{POLL_INTERVAL, poll};
 use seedfast_node::__private::{cluster, directory, identity, size};
 use seedfast_runtime::blocking::BlockingDevice;
 use seedfast_runtime_real::device;
@@ -18,11 +19,14 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, fchown};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 #[cfg(test)]
 mod tests;
 
 const PERMIT: &str = "growing-to-";
+/// Maximum time to wait for the journal. The kernel keeps the lock of a killed node until its I/O has completed.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 type GrowthResult<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -196,13 +200,13 @@ struct LockedJournal {
 impl LockedJournal {
     fn open(path: &Path, is_writable: bool) -> GrowthResult<Self> {
         let file = File::options().read(true).write(true).open(path)?;
-        match file.try_lock() {
-            Ok(()) => Ok(LockedJournal { file, is_writable, error: None }),
-            Err(TryLockError::WouldBlock) => {
-                Err("it is in use by another process, so stop the node first".into())
-            }
-            Err(TryLockError::Error(why)) => Err(why.into()),
-        }
+        let attempt = || match file.try_lock() {
+            Err(TryLockError::WouldBlock) => None,
+            result => Some(result),
+        };
+        poll(LOCK_TIMEOUT, POLL_INTERVAL, attempt)
+            .ok_or("it is in use by another process, so stop the node first")??;
+        Ok(LockedJournal { file, is_writable, error: None })
     }
 }
 
