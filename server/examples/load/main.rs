@@ -1,16 +1,17 @@
 //! A load generator for a server, on one thread: a number of clients, each with one or a few requests in flight.
 //!
 //! ```text
-//! load --to HOST:PORT [--protocol resp|etcd] [--get] [--clients N] [--connections N] [--depth N] [--value BYTES]
+//! load --to HOST:PORT [--protocol resp|etcd|raft] [--get] [--clients N] [--connections N] [--depth N] [--value BYTES]
 //!      [--keys N] [--millis N] [--busy] [--ca PEM]
 //! ```
 //! Each client has its own connection. If there are fewer connections than clients, the clients share them, like the
 //! tasks of a program with a small connection pool. With `--ca` they use TLS, and trust that authority.
 //!
 //! It prints one JSON object: responses per second, latencies in microseconds at the client, and the CPU time of the
-//! load generator per response. Both protocols use the same I/O code, so that the client's cost is comparable.
+//! load generator per response. All protocols use the same I/O code, so that the client's cost is comparable.
 
 mod etcd;
+mod raft;
 mod resp;
 
 use seedfast_core::Duration;
@@ -46,7 +47,7 @@ struct Received {
 struct Settings {
     to: String,
     access: Access,
-    etcd: bool,
+    protocol: String,
     get: bool,
     clients: usize,
     connections: usize,
@@ -91,7 +92,7 @@ fn settings() -> Settings {
     let mut settings = Settings {
         to: String::new(),
         access: Access::default(),
-        etcd: false,
+        protocol: "resp".into(),
         get: false,
         clients: 64,
         connections: usize::MAX,
@@ -108,7 +109,7 @@ fn settings() -> Settings {
     while let Some(word) = words.next() {
         match word.as_str() {
             "--to" => settings.to = words.next().unwrap_or_default(),
-            "--protocol" => settings.etcd = words.next().as_deref() == Some("etcd"),
+            "--protocol" => settings.protocol = words.next().unwrap_or_default(),
             "--ca" => {
                 let file = words.next().unwrap_or_default();
                 settings.access =
@@ -136,10 +137,12 @@ async fn measure(runtime: RealRuntime, settings: Settings) -> Result<String, Str
         let sharing = (settings.clients - number).div_ceil(connections);
         settings.depth *= sharing;
         runtime.spawn(async move {
-            let ended = if settings.etcd {
-                client(&host, &settings, &tally, number as u64, etcd::Etcd::new(&settings.to)).await
-            } else {
-                client(&host, &settings, &tally, number as u64, resp::Resp).await
+            let number = number as u64;
+            let ended = match settings.protocol.as_str() {
+                "resp" => client(&host, &settings, &tally, number, resp::Resp).await,
+                "etcd" => client(&host, &settings, &tally, number, etcd::Etcd::new(&settings.to)).await,
+                "raft" => client(&host, &settings, &tally, number, raft::RaftWire::default()).await,
+                other => Err(format!("{other} is not a protocol: use resp, etcd or raft")),
             };
             tally.borrow_mut().broken = ended.err();
         });

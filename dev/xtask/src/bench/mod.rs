@@ -7,6 +7,7 @@ mod figures;
 mod first_build;
 mod page;
 mod pauses;
+mod raft;
 mod reads;
 mod record;
 mod runtimes;
@@ -20,6 +21,7 @@ use crate::newcomer::ExpectedVerdict;
 use crate::{TaskError, TaskResult, cannot, dist, shell};
 use figures::Figures;
 use serde_json::{Map, Value};
+use std::path::PathBuf;
 use std::time::Instant;
 
 #[derive(clap::Args)]
@@ -33,6 +35,9 @@ pub(crate) struct BenchArgs {
     /// Another server, with which `start` compares this one
     #[arg(long, value_name = "FILE")]
     other_binary: Option<String>,
+    /// A directory with `raft`, `seedfast-kv` and `examples/load`, which `--only raft` then does not build
+    #[arg(long, value_name = "DIR")]
+    programs: Option<PathBuf>,
     /// The commit with which `first-build` compares this tree
     #[arg(long, value_name = "COMMIT", default_value = "057c2a2")]
     against: String,
@@ -57,6 +62,8 @@ enum BenchKind {
     Long(fn(u64, &mut Figures) -> TaskResult),
     /// Likewise, and beside another commit.
     FirstBuild(fn(u64, &str, &mut Figures) -> TaskResult),
+    /// Like `Long`, with the programs for the example Raft.
+    Raft(fn(u64, &service::Programs, &mut Figures) -> TaskResult),
 }
 
 /// A workspace of its own, whose usual profile is optimised.
@@ -64,7 +71,7 @@ const SERVICES: &str = "example-services";
 
 /// Each benchmark with its name for `--only`, which is the first part of its figures' names. Figures of other systems
 /// and of the machine have other first parts.
-const BENCHES: [(&str, BenchKind); 17] = [
+const BENCHES: [(&str, BenchKind); 19] = [
     ("host", BenchKind::Example(SERVICES, "bench")),
     ("world", BenchKind::Example("seedfast-sim", "raw")),
     ("core", BenchKind::Example("seedfast-core", "throughput")),
@@ -79,6 +86,8 @@ const BENCHES: [(&str, BenchKind); 17] = [
     ("failover", BenchKind::Long(pauses::failover)),
     ("handover", BenchKind::Long(pauses::handover)),
     ("members", BenchKind::Long(pauses::members)),
+    (raft::PUTS, BenchKind::Raft(raft::puts)),
+    (raft::LARGE, BenchKind::Raft(raft::large)),
     (first_build::SERVICE, BenchKind::FirstBuild(first_build::service)),
     (first_build::RUN, BenchKind::FirstBuild(first_build::run)),
     (first_build::TEST, BenchKind::FirstBuild(first_build::tests)),
@@ -90,7 +99,7 @@ const ALLOCATIONS: &str = "kv.allocations";
 /// Returns the benchmarks that `--only` selects. It is empty if it was not given.
 fn chosen(only: &str) -> Vec<BenchKind> {
     let is_chosen = |(name, kind): &(&str, BenchKind)| match kind {
-        BenchKind::Long(_) | BenchKind::FirstBuild(_) if only.is_empty() => false,
+        BenchKind::Long(_) | BenchKind::FirstBuild(_) | BenchKind::Raft(_) if only.is_empty() => false,
         BenchKind::Service if only.starts_with(ALLOCATIONS) => false,
         _ => only.starts_with(name) || name.starts_with(only),
     };
@@ -114,6 +123,9 @@ pub(crate) fn run(args: &BenchArgs) -> TaskResult {
             BenchKind::Start => start::measure(runs, args.other_binary.as_deref(), &mut figures),
             BenchKind::Long(measure) => measure(runs, &mut figures),
             BenchKind::FirstBuild(measure) => measure(runs, &args.against, &mut figures),
+            BenchKind::Raft(measure) => {
+                measure(runs, &raft::programs(args.programs.as_deref())?, &mut figures)
+            }
         }?;
         // After each benchmark, so that the failure of a later one does not discard its figures.
         if args.write_docs {

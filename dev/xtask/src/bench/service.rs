@@ -39,7 +39,8 @@ const REQUESTS: &str = "1000000";
 /// The paths of the programs that were built.
 pub(super) struct Programs {
     pub(super) server: PathBuf,
-    load: PathBuf,
+    pub(super) raft: PathBuf,
+    pub(super) load: PathBuf,
     floor: PathBuf,
 }
 
@@ -47,12 +48,17 @@ impl Programs {
     fn build() -> TaskResult<Self> {
         let what = ["--bin", "seedfast-kv", "--example", "load", "--example", "floor"];
         shell::run(dist::cargo("build").args(["-p", "seedfast-server"]).args(what))?;
-        let release = dist::programs();
-        Ok(Programs {
-            server: release.join("seedfast-kv"),
-            load: release.join("examples/load"),
-            floor: release.join("examples/floor"),
-        })
+        Ok(Programs::within(&dist::programs()))
+    }
+
+    /// Returns the paths in the directory of a profile.
+    pub(super) fn within(directory: &Path) -> Self {
+        Programs {
+            server: directory.join("seedfast-kv"),
+            raft: directory.join("raft"),
+            load: directory.join("examples/load"),
+            floor: directory.join("examples/floor"),
+        }
     }
 }
 
