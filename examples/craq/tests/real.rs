@@ -1,6 +1,6 @@
 //! The program `craq`: three members and three managers as real processes on loopback.
 
-#[expect(dead_code, reason = "this test does not measure memory")]
+#[expect(dead_code, reason = "the tests of Raft use the rest")]
 #[path = "../../raft/tests/real/nodes.rs"]
 mod nodes;
 

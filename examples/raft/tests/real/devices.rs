@@ -1,36 +1,16 @@
 //! Full devices, `grow`, the data of release 0.1.5, and the requests that the leader declines.
 
 use crate::nodes::RealNodes;
-use crate::{PATIENCE, WRITERS};
+use crate::{RAFT, WRITERS, connect, repeat_until};
 use raft::DeclineReason::{LastMember, NotAMember, Unreachable, WouldLoseQuorum};
 use raft::StoreRequest::{AddNode, Get, HandOver, Put, RemoveNode, Snapshot};
 use raft::StoreResponse::{Declined, Done, Full, Value, Written};
-use raft::{Raft, StoreRequest, StoreResponse};
-use seedfast::Client;
 use seedfast::prelude::NodeId;
 use seedfast_node::__private::launcher::run_to_success;
 use std::process::Command;
-use std::time::Instant;
 
-const RAFT: &str = env!("CARGO_BIN_EXE_raft");
 /// Numbers from here on have the longest encoding.
 const LARGE: u64 = 1 << 63;
-
-fn connect(nodes: &RealNodes) -> Client<Raft> {
-    Client::new("raft", &nodes.cluster).unwrap().with_timeout(PATIENCE)
-}
-
-#[track_caller]
-fn repeat_until(client: &mut Client<Raft>, request: StoreRequest, expected: StoreResponse) {
-    let began = Instant::now();
-    loop {
-        let response = client.call(&request);
-        if response == Ok(expected) {
-            return;
-        }
-        assert!(began.elapsed() < PATIENCE, "{request:?} ended with {response:?}");
-    }
-}
 
 /// Writes new keys until they are refused, and returns the accepted ones.
 fn fill(nodes: &RealNodes) -> Vec<u64> {

@@ -3,33 +3,56 @@
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "these processes run in real time")]
 
 mod devices;
+mod guide;
+mod members;
 mod nodes;
 
 use nodes::RealNodes;
-use raft::Raft;
 use raft::StoreRequest::{Cas, Get, Put};
 use raft::StoreResponse::{Mismatch, Value, Written};
+use raft::{Raft, StoreRequest, StoreResponse};
 use seedfast::{CallError, Client};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+const RAFT: &str = env!("CARGO_BIN_EXE_raft");
 const WRITERS: u64 = 50;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// The growth of a node in KiB that still counts as flat. A node keeps the entries since its last checkpoint.
 const MAX_GROWTH: u64 = 8 << 10;
 
-/// Counts a key up to `last`. Each write expects the value before it, so the loss of any acknowledged one is a mismatch.
+fn connect(nodes: &RealNodes) -> Client<Raft> {
+    Client::new("raft", &nodes.cluster).unwrap().with_timeout(PATIENCE)
+}
+
+#[track_caller]
+fn repeat_until(client: &mut Client<Raft>, request: StoreRequest, expected: StoreResponse) {
+    let began = Instant::now();
+    loop {
+        let response = client.call(&request);
+        if response == Ok(expected) {
+            return;
+        }
+        assert!(began.elapsed() < PATIENCE, "{request:?} ended with {response:?}");
+    }
+}
+
+/// Raises a key to `value`. The write expects the value before it, so the loss of any acknowledged one is a mismatch.
+fn increment(client: &mut Client<Raft>, key: u64, value: u64) {
+    let mut is_in_doubt = false;
+    loop {
+        match client.call(&Cas(key, value - 1, value)) {
+            Ok(Written) => return,
+            Ok(Mismatch) if is_in_doubt && client.call(&Get(key)) == Ok(Value(Some(value))) => return,
+            Err(CallError::InDoubt(_)) => is_in_doubt = true,
+            other => panic!("the write of {value} to key {key} ended with {other:?}"),
+        }
+    }
+}
+
 fn count_up(mut client: Client<Raft>, key: u64, last: u64, acknowledged: &AtomicU64) {
     for value in 1..=last {
-        let mut is_in_doubt = false;
-        loop {
-            match client.call(&Cas(key, value - 1, value)) {
-                Ok(Written) => break,
-                Ok(Mismatch) if is_in_doubt && client.call(&Get(key)) == Ok(Value(Some(value))) => break,
-                Err(CallError::InDoubt(_)) => is_in_doubt = true,
-                other => panic!("the write of {value} to key {key} ended with {other:?}"),
-            }
-        }
+        increment(&mut client, key, value);
         acknowledged.fetch_add(1, Ordering::Relaxed);
     }
 }
@@ -39,7 +62,7 @@ fn no_acknowledged_write_is_lost_and_every_recording_replays() {
     let writes: u64 =
         std::env::var("RAFT_WRITES").map_or(10_000, |text| text.parse().expect("RAFT_WRITES is a number"));
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let mut nodes = RealNodes::new(env!("CARGO_BIN_EXE_raft"), directory.path(), 3);
+    let mut nodes = RealNodes::new(RAFT, directory.path(), 3);
     let cluster = nodes.cluster.clone();
     let connect = || Client::<Raft>::new("raft", &cluster).unwrap().with_timeout(PATIENCE);
     let mut client = connect();
@@ -88,17 +111,7 @@ fn no_acknowledged_write_is_lost_and_every_recording_replays() {
     }
     nodes.kill(&[0, 1, 2]);
 
-    let replay = nodes.command("replay recordings").output().unwrap();
-    let report = String::from_utf8_lossy(&replay.stdout);
-    let replayed = report
-        .lines()
-        .filter(|line| ["SAME", "EMPTY", "UNFINISHED"].iter().any(|verdict| line.starts_with(verdict)))
-        .count() as u64;
-    assert!(
-        replay.status.success() && replayed >= rounds,
-        "{report}{}",
-        String::from_utf8_lossy(&replay.stderr)
-    );
+    let report = nodes.replay();
     println!("{writes} writes, {rounds} rounds of kills; the largest node had {memory:?} KiB\n{report}");
 }
 

@@ -5,12 +5,19 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// Returns an address as in `--cluster`.
+pub(crate) fn free_address() -> String {
+    let ports = PortPool::TESTS.free_ports(2).expect("ports are free");
+    format!("127.0.0.1:{}/{}", ports[0], ports[1])
+}
+
 /// A cluster whose data, logs and recordings are in one directory. Its processes are killed on drop.
 pub(crate) struct RealNodes {
     program: PathBuf,
     directory: PathBuf,
     /// The value of `--cluster`.
     pub(crate) cluster: String,
+    pub(crate) addresses: BTreeMap<u8, String>,
     running: BTreeMap<u8, ChildProcess>,
 }
 
@@ -33,12 +40,30 @@ impl RealNodes {
 
     /// Only chooses the addresses.
     pub(crate) fn unformatted(program: &str, directory: &Path, count: u8) -> Self {
-        let entry = |node| {
-            let ports = PortPool::TESTS.free_ports(2).expect("ports are free");
-            format!("{node}=127.0.0.1:{}/{}", ports[0], ports[1])
+        let mut nodes = RealNodes {
+            program: program.into(),
+            directory: directory.into(),
+            cluster: String::new(),
+            addresses: (0..count).map(|node| (node, free_address())).collect(),
+            running: BTreeMap::new(),
         };
-        let cluster = (0..count).map(entry).collect::<Vec<_>>().join(",");
-        RealNodes { program: program.into(), directory: directory.into(), cluster, running: BTreeMap::new() }
+        nodes.cluster = nodes.list(&(0..count).collect::<Vec<_>>());
+        nodes
+    }
+
+    /// Returns a value of `--cluster` with these nodes.
+    pub(crate) fn list(&self, nodes: &[u8]) -> String {
+        nodes.iter().map(|node| format!("{node}={}", self.addresses[node])).collect::<Vec<_>>().join(",")
+    }
+
+    /// Formats a spare with a device of 1 MiB, and starts it.
+    pub(crate) fn join(&mut self, node: u8, address: String) {
+        let running = self.list(&self.running.keys().copied().collect::<Vec<_>>());
+        let format =
+            format!("format --id {node} --size 1MiB --address {address} --join {running} --timeout 60s");
+        run_to_success(&mut self.command(&format)).expect("the spare is formatted");
+        self.addresses.insert(node, address);
+        self.start(node);
     }
 
     /// Returns the program with the words of `line`.
@@ -54,8 +79,13 @@ impl RealNodes {
 
     /// Starts a node, which records into `recordings`.
     pub(crate) fn start(&mut self, node: u8) {
+        self.start_with(node, &[]);
+    }
+
+    pub(crate) fn start_with(&mut self, node: u8, flags: &[&str]) {
         let mut serve =
             self.command(&format!("serve --id {node} --cluster {} --record recordings", self.cluster));
+        serve.args(flags);
         self.running.insert(node, ChildProcess::spawn(&mut serve, &self.log(node)).expect("the node starts"));
     }
 
@@ -69,6 +99,17 @@ impl RealNodes {
             let log = std::fs::read_to_string(self.log(*node)).unwrap_or_default();
             assert_eq!(status.and_then(|status| status.code()), None, "node {node} has ended:\n{log}");
         }
+    }
+
+    /// Checks that every recording replays, and returns the report. A kill may leave one empty or unfinished.
+    pub(crate) fn replay(&self) -> String {
+        let replay = self.command("replay recordings").output().expect("the program starts");
+        let report = String::from_utf8_lossy(&[replay.stdout, replay.stderr].concat()).into_owned();
+        let count = |verdict| report.lines().filter(|line| line.starts_with(verdict)).count();
+        let files = std::fs::read_dir(self.directory.join("recordings")).expect("nodes have run").count();
+        assert!(replay.status.success() && count("EMPTY") < files, "{report}");
+        assert_eq!(count("SAME") + count("UNFINISHED") + count("EMPTY"), files, "{report}");
+        report
     }
 
     /// Returns the resident memory of the largest node, in KiB.
