@@ -41,6 +41,7 @@ impl TypedProcess for Gambler {
     }
 
     fn timer(&mut self, id: TimerId, cx: &mut Context<'_, Self>) {
+        tracing::trace!("only a replay creates {:?}", HashSet::from([id.0]));
         let sample = sample();
         cx.observe(|| (sample.1 as i64, self.created.elapsed().as_nanos() as u64));
         cx.broadcast(&sample);

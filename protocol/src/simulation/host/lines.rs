@@ -4,6 +4,7 @@
 //! a campaign runs with both facades switched off. A program that has its own subscriber or logger keeps its lines.
 
 use super::surrounded;
+use super::sys_seeded::{restore_hash_keys, save_hash_keys};
 use seedfast_boundary::__private::{LIBRARY_LINE, is_describing};
 use seedfast_boundary::Process;
 use std::cell::RefCell;
@@ -61,6 +62,7 @@ fn count_collectors(change: isize) {
 }
 
 fn add_line(line: String) {
+    restore_hash_keys();
     LINES.with_borrow_mut(|lines| lines.as_mut().map(|lines| lines.push(line)));
 }
 
@@ -75,6 +77,7 @@ impl log::Log for LineCollector {
 
     fn log(&self, record: &log::Record<'_>) {
         if log::Log::enabled(self, record.metadata()) {
+            save_hash_keys();
             add_line(format!("{} {}: {}", record.level(), record.target(), record.args()));
         }
     }
@@ -89,6 +92,8 @@ impl Subscriber for LineCollector {
     }
 
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        // The arguments of an event are evaluated after this call.
+        save_hash_keys();
         !metadata.is_span()
     }
 

@@ -35,6 +35,23 @@ thread_local! {
     static CLOCKS: Cell<Option<Now>> = const { Cell::new(None) };
     static SEED: Cell<u64> = const { Cell::new(0) };
     static HASH_KEYS: Cell<*mut [u64; 2]> = const { Cell::new(ptr::null_mut()) };
+    static SAVED_KEYS: Cell<Option<[u64; 2]>> = const { Cell::new(None) };
+}
+
+/// Saves the keys of the next hash map, before code that only a replay runs. Its maps would change the order of the
+/// later ones of the turn.
+pub(super) fn save_hash_keys() {
+    if !HASH_KEYS.get().is_null() {
+        // SAFETY: these are two integers in a `Cell` of this thread.
+        SAVED_KEYS.set(Some(unsafe { HASH_KEYS.get().read_unaligned() }));
+    }
+}
+
+pub(super) fn restore_hash_keys() {
+    if let Some(keys) = SAVED_KEYS.take() {
+        // SAFETY: they were read from this place.
+        unsafe { HASH_KEYS.get().write_unaligned(keys) };
+    }
 }
 
 /// Sets the randomness and the time from now on, if this is a seeded thread.

@@ -13,3 +13,7 @@ impl NoThread {
 }
 
 pub(super) fn reseed(_: u64, _: seedfast_boundary::Now) {}
+
+pub(super) fn save_hash_keys() {}
+
+pub(super) fn restore_hash_keys() {}
