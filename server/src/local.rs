@@ -33,7 +33,7 @@ pub(crate) fn run(options: cli::Local, machine: ServedMachine) -> Result<(), Exi
         backend: options.backend,
         log: options.log,
     };
-    local.run(
+    local.assemble(
         (options, machine),
         |(options, machine), directory| {
             let cluster = cluster(options)?;

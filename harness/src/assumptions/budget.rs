@@ -39,7 +39,7 @@ struct FaultClaims {
 pub struct FaultBudget {
     assumptions: FaultAssumptions,
     /// The nodes of each type, including spares.
-    groups: Vec<PeerSet>,
+    pub groups: Vec<PeerSet>,
     /// Whether damage counts against the members. The world bounds it only by the number of all nodes, and no wipe at all.
     bounds_damage: bool,
     claims: FaultClaims,

@@ -21,6 +21,12 @@ pub async fn serve<R: Runtime>(
     let group = group.into();
     // No other client would find a key in the wrong group. The replica refuses an empty request.
     let accepts = |request: &[u8]| group.serves(request.get(REQUEST_HEADER..).unwrap_or_default());
-    let route = RequestRoute { group: group.id, accepts: &accepts, always_responds: true, host: None };
+    let route = RequestRoute {
+        group: group.id,
+        accepts: &accepts,
+        always_responds: true,
+        introduction: None,
+        host: None,
+    };
     serve_client(runtime, stream, connection, route, connections).await;
 }

@@ -25,7 +25,7 @@ pub(super) fn run(definition: ProtocolDefinition, options: LocalNodesArgs) -> Re
         backend: options.backend,
         log: options.log,
     };
-    local.run(
+    local.assemble(
         (definition, options),
         |(definition, options), directory| examine(definition, options, directory),
         |(definition, options), cluster, node, data| {

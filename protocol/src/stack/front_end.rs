@@ -52,8 +52,13 @@ impl ClientFrontEnd {
         is_forbidden: fn(&[u8]) -> bool,
     ) {
         let host = ConnectionHost { front_end: &self, introduced: RefCell::default(), is_forbidden };
-        let route =
-            RequestRoute { group: GroupId(0), accepts: &|_| true, always_responds: false, host: Some(&host) };
+        let route = RequestRoute {
+            group: GroupId(0),
+            accepts: &|_| true,
+            always_responds: false,
+            introduction: None,
+            host: Some(&host),
+        };
         serve_client(runtime, stream, self.clients.connect(), route, self.connections.clone()).await;
     }
 }

@@ -80,12 +80,35 @@ impl LocalCluster {
     ///
     /// # Errors
     /// The cluster cannot start, or all of its nodes have terminated.
-    pub fn run<C: 'static>(
+    pub fn assemble<C: 'static>(
         self,
         context: C,
         examine: fn(&C, &Path) -> Result<LocalLayout, ExitError>,
         format: fn(&C, &Cluster, NodeId, &Path) -> Result<(), ExitError>,
         own_flags: fn(&C, &ClusterMember) -> Vec<OsString>,
+    ) -> Result<(), ExitError> {
+        let noun = self.noun;
+        self.run(move |directory, children| {
+            let LocalLayout { cluster, is_new, hint } = examine(&context, directory)?;
+            let data = |node: NodeId| directory.join(format!("{noun}-{}", node.0));
+            if is_new {
+                format_all(&cluster, data, |node, data| format(&context, &cluster, node, data))?;
+            }
+            for member in &cluster.replicas {
+                children.spawn(&cluster, member, &data(member.node), own_flags(&context, member))?;
+            }
+            print_line(hint);
+            Ok(())
+        })
+    }
+
+    /// Lets `start` spawn the nodes in the cluster's directory, and runs until this process is asked to terminate.
+    ///
+    /// # Errors
+    /// The cluster cannot start, or all of its nodes have terminated.
+    pub fn run(
+        self,
+        start: impl FnOnce(&Path, &mut Children) -> Result<(), ExitError> + 'static,
     ) -> Result<(), ExitError> {
         let usage = |why: Error| ExitError::usage(why.to_string());
         let level = self.log.level.unwrap_or(LogLevel::Warn);
@@ -109,15 +132,7 @@ impl LocalCluster {
             let mut flags = vec!["--log".into(), word(level), "--log-format".into(), word(self.log.format)];
             flags.extend(self.backend.for_child(&runtime));
             let mut children = Children { noun: self.noun, restarts: self.restarts, flags, all: Vec::new() };
-            let LocalLayout { cluster, is_new, hint } = examine(&context, directory)?;
-            let data = |node: NodeId| directory.join(format!("{}-{}", self.noun, node.0));
-            if is_new {
-                format_all(&cluster, data, |node, data| format(&context, &cluster, node, data))?;
-            }
-            for member in &cluster.replicas {
-                children.spawn(&cluster, member, &data(member.node), own_flags(&context, member))?;
-            }
-            print_line(hint);
+            start(directory, &mut children)?;
             log_backend(&runtime);
             print_line(format_args!("Ctrl-C ends it and {fate} its data"));
             children.watch(&runtime, asked).await?;

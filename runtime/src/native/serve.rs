@@ -28,8 +28,19 @@ pub struct RequestRoute<'a> {
     pub accepts: &'a dyn Fn(&[u8]) -> bool,
     /// Whether the process is known to respond to every request.
     pub always_responds: bool,
-    /// It gets each request before the process does.
+    /// A request that does not reach the process, and the response that it always gets.
+    pub introduction: Option<(&'a [u8], &'a [u8])>,
+    /// It gets each other request before the process does.
     pub host: Option<&'a dyn HostResponder>,
+}
+
+impl RequestRoute<'_> {
+    fn host_response(&self, request: &FramedRequest) -> Option<Vec<u8>> {
+        match self.introduction {
+            Some((query, response)) if *request.bytes == *query => Some(response.to_vec()),
+            _ => self.host?.respond(request),
+        }
+    }
 }
 
 /// What the host of a process sends on one stream by itself.
@@ -66,9 +77,7 @@ pub async fn serve_client<R: Runtime>(
         // Respect the limit of requests in progress, and take none from a client that does not read its responses.
         while !stopping && connection.has_room() && stream.backlog() < most {
             match find_request(&came[taken..], &mut connections.pool()) {
-                Ok(Some((request, length)))
-                    if let Some(response) = route.host.and_then(|host| host.respond(&request)) =>
-                {
+                Ok(Some((request, length))) if let Some(response) = route.host_response(&request) => {
                     (taken, number) = (taken + length, number + 1);
                     put_answer(&mut out, &response);
                     stream.write(&mut out);
