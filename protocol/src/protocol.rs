@@ -123,7 +123,7 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Declares that messages must arrive in order, once and without gaps until their connection breaks, as over TCP.
-    /// Both ends then get `TypedProcess::link_down`, and `link_up` when they can send again.
+    /// Both ends then get `TypedProcess::on_link_down`, and `on_link_up` when they can send again.
     ///
     /// It holds in the simulator and on real machines, where a node refuses peers without this declaration.
     pub fn ordered_links(mut self) -> Self {

@@ -67,11 +67,11 @@ pub trait TypedProcess: Sized {
     fn input(&mut self, _input: Input, _cx: &mut Context<'_, Self>) {}
 
     /// With ordered links: a connection to `peer` has begun. This precedes its first message.
-    fn link_up(&mut self, _peer: NodeId, _cx: &mut Context<'_, Self>) {}
+    fn on_link_up(&mut self, _peer: NodeId, _cx: &mut Context<'_, Self>) {}
 
     /// With ordered links: the connection to `peer` has ended, and its last messages may be lost in both directions.
-    /// Messages to `peer` are discarded until [`link_up`](Self::link_up).
-    fn link_down(&mut self, _peer: NodeId, _cx: &mut Context<'_, Self>) {}
+    /// Messages to `peer` are discarded until [`on_link_up`](Self::on_link_up).
+    fn on_link_down(&mut self, _peer: NodeId, _cx: &mut Context<'_, Self>) {}
 
     /// With ordered links: whether the node can process messages yet. Return false while it reads its log, because a
     /// message that it ignored would be a gap.

@@ -90,7 +90,7 @@ impl TypedProcess for Streamer {
         self.rounds > 0
     }
 
-    fn link_up(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
+    fn on_link_up(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
         tracing::info!(%peer, "connected");
         let end = self.ends.entry(peer).or_default();
         assert!(!end.is_up && self.rounds > 0);
@@ -102,7 +102,7 @@ impl TypedProcess for Streamer {
         self.send(peer, 0, cx);
     }
 
-    fn link_down(&mut self, peer: NodeId, _: &mut Context<'_, Self>) {
+    fn on_link_down(&mut self, peer: NodeId, _: &mut Context<'_, Self>) {
         let former = self.ends.insert(peer, End { is_down: true, ..End::default() });
         assert!(former.unwrap().is_up);
         self.breaks += 1;

@@ -100,7 +100,7 @@ impl TypedProcess for Deferrer {
         self.is_recovered
     }
 
-    fn link_up(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
+    fn on_link_up(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
         self.connections += 1;
         self.expected = None;
         cx.send(peer, &self.connections);

@@ -44,11 +44,11 @@ impl<P: TypedProcess> Typed<P> {
                 if was_down {
                     cx.log(format_args!("link to {peer} up"));
                 }
-                protocol.link_up(peer, cx);
+                protocol.on_link_up(peer, cx);
             }
             LinkEvent::Down { why } => {
                 cx.log(format_args!("link to {peer} down ({why})"));
-                protocol.link_down(peer, cx);
+                protocol.on_link_down(peer, cx);
             }
             LinkEvent::Message(bytes) => Self::deliver(protocol, peer, Self::decode(&bytes), cx),
             LinkEvent::Room => {
