@@ -11,13 +11,13 @@ const MAX_OUTPUTS: usize = 65_536;
 const MAX_BYTES: usize = 64 << 20;
 
 #[derive(Default)]
-pub(super) struct HeldOutputs {
+pub(super) struct HeldForLog {
     /// Each output, after the number up to which the log has to be durable.
     queue: VecDeque<(u64, PreparedOutput)>,
     bytes: usize,
 }
 
-impl HeldOutputs {
+impl HeldForLog {
     pub(super) fn release(&mut self, durable: u64, out: &mut Outbox) {
         while let Some((_, output)) = self.queue.pop_front_if(|(awaited, _)| *awaited <= durable) {
             self.bytes -= output.size();

@@ -32,7 +32,7 @@ pub(crate) use format::format;
 #[cfg(feature = "sim")]
 pub(crate) use operations::is_write;
 
-use held::HeldOutputs;
+use held::HeldForLog;
 use operations::{CompletedOperation, JournalOperations};
 use recovery::LogRecovery;
 use seedfast_boundary::__private::{HostNote, note};
@@ -78,7 +78,7 @@ pub struct LogLimits {
 pub struct TypedLog<R, S = ()> {
     phase: LogPhase<R>,
     operations: JournalOperations,
-    held: HeldOutputs,
+    held: HeldForLog,
     appended: u64,
     durable: u64,
     checkpoint: PhantomData<fn(S) -> S>,
@@ -97,7 +97,7 @@ impl<R, S> Default for TypedLog<R, S> {
         TypedLog {
             phase: LogPhase::Closed,
             operations,
-            held: HeldOutputs::default(),
+            held: HeldForLog::default(),
             appended: 0,
             durable: 0,
             checkpoint: PhantomData,
