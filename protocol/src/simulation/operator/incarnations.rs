@@ -17,9 +17,10 @@ pub(in crate::simulation) fn turn_on_new_disk(
         Input::Completed { op, .. } => op.incarnation.0 = op.incarnation.0.saturating_sub(earlier),
         _ => {}
     }
-    let of_world = |op: OperationId| OperationId {
-        incarnation: Incarnation(op.incarnation.0.wrapping_add(earlier)),
-        ..op
+    let of_world = |op: OperationId| match op.incarnation.0 {
+        // No operation has it. It marks descriptions of other things, such as messages to oneself.
+        0 => op,
+        own => OperationId { incarnation: Incarnation(own.wrapping_add(earlier)), ..op },
     };
     let first = out.outputs().len();
     if is_describing(out) {
