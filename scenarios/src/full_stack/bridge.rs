@@ -85,7 +85,7 @@ struct NodeStream<R: Runtime> {
 }
 
 /// The events that links report to the client.
-enum LinkEvent {
+enum BridgeEvent {
     Answer(NodeId, Buffer),
     /// The link with this number has ended.
     Gone(NodeId, u64),
@@ -154,10 +154,10 @@ pub async fn play<R: Runtime>(
                 due.map_or(Poll::Pending, Poll::Ready)
             });
             match race(&runtime, next(&events), due).await {
-                Either::First(LinkEvent::Answer(node, bytes)) => {
+                Either::First(BridgeEvent::Answer(node, bytes)) => {
                     break ClientInput::Response { connection: ConnectionId(0), node, bytes };
                 }
-                Either::First(LinkEvent::Gone(node, number)) => {
+                Either::First(BridgeEvent::Gone(node, number)) => {
                     let link = &mut links[usize::from(node.0)];
                     if link.as_ref().is_some_and(|link| link.number == number) {
                         *link = None;
@@ -225,7 +225,7 @@ async fn carry<R: Runtime>(
     mut codec: Codec,
     is_slow: bool,
     requests: SharedMailbox<BridgedRequest>,
-    events: SharedMailbox<LinkEvent>,
+    events: SharedMailbox<BridgeEvent>,
 ) {
     if let Ok(mut stream) = runtime.connect(&codec.address(to)).await {
         let (mut received, mut out) = (Vec::new(), Vec::new());
@@ -238,7 +238,7 @@ async fn carry<R: Runtime>(
             match race(&runtime, next(&requests), read).await {
                 Either::First(asked) => {
                     if let Some(answer) = codec.put(&runtime, &asked, &mut out) {
-                        post(&events, LinkEvent::Answer(to, answer));
+                        post(&events, BridgeEvent::Answer(to, answer));
                     }
                     stream.write(&mut out);
                 }
@@ -247,7 +247,7 @@ async fn carry<R: Runtime>(
             }
             let is_invalid = loop {
                 match codec.take(&mut received) {
-                    Ok(Some(answer)) => post(&events, LinkEvent::Answer(to, answer)),
+                    Ok(Some(answer)) => post(&events, BridgeEvent::Answer(to, answer)),
                     Ok(None) => break false,
                     Err(_) => break true,
                 }
@@ -257,5 +257,5 @@ async fn carry<R: Runtime>(
             }
         }
     }
-    post(&events, LinkEvent::Gone(to, number));
+    post(&events, BridgeEvent::Gone(to, number));
 }
