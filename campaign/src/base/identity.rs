@@ -225,9 +225,13 @@ fn through_cargo(executable: Option<&Path>) -> String {
     let stem = executable.and_then(Path::file_stem).map(|stem| stem.to_string_lossy().into_owned());
     let is_example = executable.and_then(Path::parent).is_some_and(|parent| parent.ends_with("examples"));
     let contracts = if cfg!(feature = "contracts") { "" } else { " --no-default-features" };
+    // Another profile would compile everything again, and might lack the debug assertion that has failed.
+    let directory = if is_example { "debug/examples" } else { "debug" };
+    let is_debug = executable.and_then(Path::parent).is_some_and(|parent| parent.ends_with(directory));
+    let profile = if is_debug { "" } else { " --release" };
     match stem {
-        Some(stem) if is_example => format!("cargo run --release{contracts} --example {stem} --"),
-        Some(stem) if stem != OURS => format!("cargo run --release{contracts} --bin {stem} --"),
+        Some(stem) if is_example => format!("cargo run{profile}{contracts} --example {stem} --"),
+        Some(stem) if stem != OURS => format!("cargo run{profile}{contracts} --bin {stem} --"),
         _ => format!("cargo run --release{contracts} --"),
     }
 }
@@ -272,7 +276,12 @@ mod tests {
             through_cargo(Some(Path::new("target/release/examples/toy"))),
             "cargo run --release --example toy --"
         );
-        assert_eq!(through_cargo(Some(Path::new("target/debug/mine"))), "cargo run --release --bin mine --");
+        assert_eq!(
+            through_cargo(Some(Path::new("target/release/mine"))),
+            "cargo run --release --bin mine --"
+        );
+        assert_eq!(through_cargo(Some(Path::new("target/debug/mine"))), "cargo run --bin mine --");
+        assert_eq!(through_cargo(Some(Path::new("target/debug/examples/toy"))), "cargo run --example toy --");
         let from = |here| for_package("cargo run --".to_owned(), Path::new("/all/mine"), Path::new(here));
         assert_eq!(from("/all/mine/src"), "cargo run --");
         assert_eq!(from("/all"), "cargo run --manifest-path mine/Cargo.toml --");
