@@ -150,7 +150,7 @@ impl Investigator<'_> {
         if self.failure.invariant == "spin" {
             return Err(UserError::new("each run of a thread that spins takes seconds of real time"));
         }
-        if self.failure.invariant == STORM && self.failure.bundle.verdict.events > MAX_STORM_EVENTS {
+        if self.failure.invariant == STORM && self.failure.event > MAX_STORM_EVENTS {
             return Err(UserError::new(
                 "each run of this storm takes seconds; the command `shrink` tries it",
             ));
