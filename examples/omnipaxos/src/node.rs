@@ -1,253 +1,314 @@
-//! A server: its instances, their log, and the workload.
+//! A server, which runs the `OmniPaxos` of the newest configuration.
 //!
 //! OmniPaxos expects a write to be durable when its `Storage` returns. Here writes are asynchronous, so messages and
-//! decisions wait until all earlier writes are durable. Other nodes and the judges cannot see a difference.
+//! responses wait until all earlier writes are durable. Other nodes and clients cannot see a difference.
 
-use crate::instance::OmniInstance;
-use crate::links::{FifoLinks, FrameOrder, SessionStamp};
-use crate::storage::{InsertKey, OmniChange};
+use crate::OmniDefect;
+use crate::storage::{OmniChange, OmniCommand, OmniValues, RecordingStorage, UnwrittenCalls};
 use omnipaxos::messages::Message;
-use omnipaxos::util::FlexibleQuorum;
-use omnipaxos::{ClusterConfig, ServerConfig};
+use omnipaxos::messages::sequence_paxos::{AcceptSync, PaxosMessage, PaxosMsg, Promise};
+use omnipaxos::storage::Storage;
+use omnipaxos::util::LogEntry;
+use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
 use omnipaxos_storage::memory_storage::MemoryStorage;
 use seedfast::prelude::*;
-use seedfast_boundary::BufferMut;
-use seedfast_typed::{decode, encode};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
-use std::fmt;
+use std::collections::BTreeMap;
 
 const TICK: TimerId = TimerId(0);
-const TICK_INTERVAL: Duration = Duration::from_millis(20);
+const TICK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The messages of one instance to one peer. A new member starts its instance from `config`.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct OmniBatch<const S: bool> {
-    config: ClusterConfig,
-    messages: Vec<Message<InsertKey<S>>>,
+/// A configuration, and the values at the stop-sign that began it. It is the checkpoint of the log.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OmniEpoch {
+    number: u32,
+    members: PeerSet,
+    values: OmniValues,
 }
 
-impl<const S: bool> fmt::Debug for OmniBatch<S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "config {}:", self.config.configuration_id)?;
-        self.messages.iter().try_for_each(|message| match message {
-            Message::SequencePaxos(message) => write!(f, " {:?}", message.msg),
-            Message::BLE(_) => f.write_str(" heartbeat"),
-        })
-    }
+#[derive(Debug, Serialize, Deserialize)]
+pub enum OmniMessage<const S: bool> {
+    /// OmniPaxos leaves it to the application to start the next configuration on its members.
+    Begin(OmniEpoch),
+    /// A message in the epoch with this number.
+    Paxos(u32, Message<OmniCommand<S>>),
 }
 
-/// A record of the log: one call of the storage of one configuration.
-type OmniRecord<const S: bool> = (ClusterConfig, Vec<OmniChange<S>>);
-
-/// The outputs that wait until a record is durable.
-#[derive(Default)]
-struct HeldOutputs<const S: bool> {
-    record: u64,
-    lines: Vec<String>,
-    batches: BTreeMap<NodeId, Vec<OmniBatch<S>>>,
+#[derive(Debug, Serialize, Deserialize)]
+pub enum OmniRequest {
+    Put(u64, u64),
+    Get(u64),
+    Reconfigure(PeerSet),
+    TakeOver,
 }
 
-pub(crate) struct OmniNode<const S: bool> {
-    setup: ProcessSetup,
-    wal: Option<Wal>,
-    is_recovered: bool,
-    links: FifoLinks,
-    /// The instances by configuration id. Stopped ones keep running, so that their members learn the stop-sign.
-    instances: BTreeMap<u32, OmniInstance<S>>,
-    held: VecDeque<HeldOutputs<S>>,
-    /// Numbers of the last appended record and of the last durable one.
-    appended: u64,
-    durable: u64,
+#[derive(Debug, Serialize, Deserialize)]
+pub enum OmniResponse {
+    Done,
+    Value(Option<u64>),
+    TooFewMembers,
+    TryAnother,
+    LostLeadership,
 }
 
-/// The ids of OmniPaxos begin at 1.
+/// One incarnation of a node.
+pub struct OmniNode<const S: bool> {
+    config: NodeConfig,
+    exposed: Option<OmniDefect>,
+    log: TypedLog<Vec<OmniChange<S>>, OmniEpoch>,
+    unwritten: UnwrittenCalls<S>,
+    epoch: OmniEpoch,
+    /// It is absent during the recovery, and while this node is no member.
+    paxos: Option<OmniPaxos<OmniCommand<S>, RecordingStorage<S>>>,
+    /// The number of this epoch's entries that were applied to `values`.
+    applied: usize,
+    values: OmniValues,
+    /// The clients that wait for commands, by their ids.
+    proposals: BTreeMap<u64, ReplyTo>,
+}
+
+/// The ids of OmniPaxos begin at 1, for nodes and for configurations.
 fn pid(node: NodeId) -> u64 {
     u64::from(node.0) + 1
 }
 
+fn node_id(pid: u64) -> NodeId {
+    NodeId(pid as u8 - 1)
+}
+
+fn configuration(epoch: u32, members: PeerSet) -> ClusterConfig {
+    let nodes = members.iter().map(pid).collect();
+    ClusterConfig { configuration_id: epoch + 1, nodes, flexible_quorum: None }
+}
+
 impl<const S: bool> OmniNode<S> {
-    pub(crate) fn new(setup: &ProcessSetup) -> Self {
-        let (links, instances, held) = Default::default();
+    pub(crate) fn new(config: &NodeConfig, exposed: Option<OmniDefect>) -> Self {
         OmniNode {
-            setup: setup.clone(),
-            wal: None,
-            is_recovered: false,
-            links,
-            instances,
-            held,
-            appended: 0,
-            durable: 0,
+            config: config.clone(),
+            exposed: exposed.filter(|_| config.setting("workaround") == 0),
+            log: TypedLog::default(),
+            unwritten: UnwrittenCalls::default(),
+            epoch: OmniEpoch { number: 0, members: config.nodes, values: OmniValues::new() },
+            paxos: None,
+            applied: 0,
+            values: OmniValues::new(),
+            proposals: BTreeMap::new(),
         }
     }
 
-    fn configuration(&self, configuration_id: u32, nodes: Vec<u64>) -> ClusterConfig {
-        let quorums =
-            FlexibleQuorum { read_quorum_size: nodes.len().saturating_sub(1), write_quorum_size: 2 };
-        let is_flexible = self.setup.setting("flexible-quorums") == 1 && nodes.len() > 3;
-        ClusterConfig { configuration_id, nodes, flexible_quorum: is_flexible.then_some(quorums) }
-    }
-
-    /// Starts the instance of a configuration, unless it runs already or this node is no member.
-    fn join(&mut self, config: ClusterConfig, memory: MemoryStorage<InsertKey<S>>, node: NodeId) {
-        if config.nodes.len() < 2 || !config.nodes.contains(&pid(node)) {
-            return;
-        }
-        let server = || ServerConfig {
-            pid: pid(node),
+    fn run(&mut self, epoch: OmniEpoch, memory: MemoryStorage<OmniCommand<S>>, cx: &mut Context<'_, Self>) {
+        let server = ServerConfig {
+            pid: pid(cx.node),
             election_tick_timeout: 3,
-            resend_message_tick_timeout: 5,
-            flush_batch_tick_timeout: 2,
+            resend_message_tick_timeout: 2,
+            flush_batch_tick_timeout: 1,
             buffer_size: 16,
-            batch_size: self.setup.setting("batch-size") as usize,
-            leader_priority: (self.setup.setting("priorities") * pid(node) % 3) as u32,
+            batch_size: self.config.setting("batch-size") as usize,
+            ..ServerConfig::default()
         };
-        self.instances
-            .entry(config.configuration_id)
-            .or_insert_with(|| OmniInstance::new(config, server(), memory));
+        self.unwritten.take();
+        self.paxos = epoch.members.contains(cx.node).then(|| {
+            let storage = RecordingStorage { memory, unwritten: self.unwritten.clone() };
+            let built = configuration(epoch.number, epoch.members).build_for_server(server, storage);
+            built.expect("OmniPaxos needs two members, and a batch size above 0")
+        });
+        for node in epoch.members.or(self.epoch.members).iter() {
+            self.log.send_when_durable(node, &OmniMessage::Begin(epoch.clone()), cx);
+        }
+        cx.set_timer(TICK, TICK_INTERVAL);
+        self.applied = 0;
+        self.values = epoch.values.clone();
+        self.epoch = epoch;
     }
 
-    fn recover(&mut self, records: &[seedfast_boundary::Buffer], cx: &mut Context<'_, Self>) {
-        let members = cx.nodes.iter().take(self.setup.setting("members") as usize).map(pid).collect();
-        let mut stored = BTreeMap::from([(1, (self.configuration(1, members), MemoryStorage::default()))]);
-        for record in records {
-            let (config, changes): OmniRecord<S> = decode(record).expect("the log returns what was appended");
-            let (_, memory) =
-                stored.entry(config.configuration_id).or_insert((config, MemoryStorage::default()));
-            changes.into_iter().try_for_each(|change| change.apply(memory)).expect("memory does not fail");
-        }
-        stored.into_values().for_each(|(config, memory)| self.join(config, memory, cx.node));
-        self.is_recovered = true;
-        let phase = Duration::from_nanos(cx.random.below(TICK_INTERVAL.as_nanos()));
-        cx.set_timer(TICK, phase);
+    fn begin(&mut self, epoch: OmniEpoch, cx: &mut Context<'_, Self>) {
+        self.log.checkpoint(&epoch).expect("the values fit on the device");
+        self.run(epoch, MemoryStorage::default(), cx);
     }
 
-    /// Draws what the application asks of its newest instance in this tick.
-    fn work(&mut self, cx: &mut Context<'_, Self>) {
-        let [append, compact, reconfigure, take_over] =
-            ["appends", "compactions", "reconfigurations", "takeovers"]
-                .map(|rate| cx.random.below(1_000) < self.setup.setting(rate));
-        let Some(&id) = self.instances.keys().next_back() else { return };
-        let members = cx.nodes.iter().filter(|_| cx.random.below(3) > 0).map(pid).collect();
-        let next = self.configuration(id + 1, members);
-        let instance = self.instances.get_mut(&id).expect("it was just found");
-        // An error means that the request is not possible now, which an application has to expect.
-        if append {
-            let key = cx.random.below(1 << 20);
-            instance.proposed.insert(key);
-            _ = instance.paxos.append(InsertKey(key));
-        }
-        if compact && S {
-            let index = cx.random.below(instance.paxos.get_decided_idx() as u64 + 1) as usize;
-            _ = instance.paxos.snapshot(Some(index), cx.random.below(2) == 0);
-        } else if compact {
-            _ = instance.paxos.trim(None);
-        }
-        if reconfigure {
-            _ = instance.paxos.reconfigure(next, None);
-        }
-        if take_over {
-            instance.paxos.try_become_leader();
-        }
+    fn is_leader(&self) -> bool {
+        self.paxos.as_ref().is_some_and(|paxos| paxos.get_current_leader() == Some((paxos.get_pid(), true)))
     }
 
-    /// Moves the writes of all instances into the log, and holds their outputs back behind them.
-    fn collect(&mut self, node: NodeId) {
-        let (mut held, mut next) = (HeldOutputs::default(), Vec::new());
-        let wal = self.wal.as_mut().expect("it is opened at the start");
-        for instance in self.instances.values_mut() {
-            for changes in instance.unwritten.take() {
-                self.appended = wal.append(&encode(&(&instance.config, changes), BufferMut::new()));
-                if self.setup.setting("split-writes") == 1 {
-                    wal.barrier();
+    /// Passes a message to OmniPaxos, with the workarounds.
+    fn step(&mut self, mut message: Message<OmniCommand<S>>, cx: &mut Context<'_, Self>) {
+        let Some(paxos) = &mut self.paxos else { return };
+        if cx.random.below(100) < self.config.setting("reconnects") {
+            paxos.reconnected(message.get_sender());
+        }
+        if let Message::SequencePaxos(PaxosMessage { msg, .. }) = &mut message
+            && let PaxosMsg::AcceptSync(AcceptSync { log_sync: sync, .. })
+            | PaxosMsg::Promise(Promise { log_sync: Some(sync), .. }) = msg
+        {
+            if let Some(before) = sync.sync_idx.checked_sub(1)
+                && matches!(paxos.read(before), Some(LogEntry::StopSign(..)))
+                && sync.decided_snapshot.is_none()
+                && self.exposed != Some(OmniDefect::StopSign)
+            {
+                // The sync brings the stop-sign again, so it has to begin before it.
+                sync.sync_idx = before;
+            }
+            let is_outdated =
+                sync.sync_idx < paxos.get_decided_idx() && matches!(msg, PaxosMsg::AcceptSync(_));
+            if is_outdated && self.exposed != Some(OmniDefect::OldPromise) {
+                // The follower repeats its newest promise.
+                return;
+            }
+        }
+        paxos.handle_incoming(message);
+    }
+
+    /// Appends the changes of the storage, queues the messages behind them, and applies the decided entries.
+    fn flush(&mut self, cx: &mut Context<'_, Self>) {
+        let Some(paxos) = &mut self.paxos else { return };
+        for changes in self.unwritten.take() {
+            self.log.append(changes).expect("the log of one configuration fits on the device");
+        }
+        let number = self.epoch.number;
+        let mut messages = Vec::new();
+        paxos.take_outgoing_messages(&mut messages);
+        for message in messages {
+            let to = node_id(message.get_receiver());
+            self.log.send_when_durable(to, &OmniMessage::Paxos(number, message), cx);
+        }
+        for entry in paxos.read_decided_suffix(self.applied).unwrap_or_default() {
+            match entry {
+                LogEntry::Decided(OmniCommand { id, key, value }) => {
+                    self.applied += 1;
+                    self.values.extend(value.map(|value| (key, value)));
+                    if let Some(reply) = self.proposals.remove(&id) {
+                        let read = OmniResponse::Value(self.values.get(&key).copied());
+                        let response = if value.is_some() { OmniResponse::Done } else { read };
+                        self.log.respond_when_durable(reply, &response, cx);
+                    }
                 }
+                LogEntry::Snapshotted(entry) => {
+                    self.applied = entry.trimmed_idx;
+                    self.values = self.epoch.values.clone().into_iter().chain(entry.snapshot).collect();
+                }
+                LogEntry::StopSign(stop_sign, true) => {
+                    cx.log(format_args!("stops at index {number}.{}", self.applied + 1));
+                    let members = stop_sign.next_config.nodes.into_iter().map(node_id).collect();
+                    let values = self.values.clone();
+                    return self.begin(OmniEpoch { number: number + 1, members, values }, cx);
+                }
+                other => panic!("a decided entry is read as {other:?}"),
             }
-            next.extend(instance.apply(&mut held.lines));
-            let mut messages = Vec::new();
-            instance.paxos.take_outgoing_messages(&mut messages);
-            while let Some(to) = messages.first().map(Message::get_receiver) {
-                let messages = messages.extract_if(.., |message| message.get_receiver() == to).collect();
-                let batch = OmniBatch { config: instance.config.clone(), messages };
-                held.batches.entry(NodeId(to as u8 - 1)).or_default().push(batch);
-            }
+            cx.log(format_args!("has {:?} at index {number}.{}", self.values, self.applied));
         }
-        if !held.lines.is_empty() || !held.batches.is_empty() {
-            self.held.push_back(HeldOutputs { record: self.appended, ..held });
-        }
-        next.into_iter().for_each(|config| self.join(config, MemoryStorage::default(), node));
-    }
-
-    /// Releases the outputs whose writes are durable, in one frame for each peer.
-    fn release(&mut self, cx: &mut Context<'_, Self>) {
-        let mut frames = BTreeMap::<NodeId, Vec<_>>::new();
-        while let Some(held) = self.held.pop_front_if(|held| held.record <= self.durable) {
-            held.lines.iter().for_each(|line| cx.log(line));
-            held.batches.into_iter().for_each(|(to, batches)| frames.entry(to).or_default().extend(batches));
-        }
-        for (to, batches) in frames {
-            cx.send(to, &(batches, self.links.stamp(to)));
-        }
-    }
-
-    fn try_input(&mut self, input: Input, cx: &mut Context<'_, Self>) -> Result<(), WalError> {
-        if input == Input::EndOfBurst {
-            self.collect(cx.node);
-            self.release(cx);
-        }
-        let wal = self.wal.as_mut().expect("it is opened at the start");
-        match input {
-            Input::Completed { op, result } => match wal.completed(op, &result, cx.out)? {
-                Some(WalEvent::Recovered(records)) => self.recover(&records, cx),
-                Some(WalEvent::Durable(record)) => self.durable = record,
-                None => {}
-            },
-            Input::EndOfBurst => wal.flush(cx.out)?,
-            _ => {}
-        }
-        Ok(())
+        let decided = paxos.get_decided_idx();
+        invariant!("readable", self.applied == decided, "{} of {decided} decided entries", self.applied);
     }
 }
 
 impl<const S: bool> TypedProcess for OmniNode<S> {
-    type Message = (Vec<OmniBatch<S>>, SessionStamp);
+    type Message = OmniMessage<S>;
 
     fn start(&mut self, start: &Start, cx: &mut Context<'_, Self>) {
-        self.links.incarnation = start.incarnation.0;
-        self.wal = Some(Wal::open(start, DeviceId(0), cx.out).expect("every node has a disk"));
+        self.log.open(start, DeviceId(0), cx.out);
     }
 
-    fn receive(&mut self, from: NodeId, (batches, stamp): Self::Message, cx: &mut Context<'_, Self>) {
-        if !self.is_recovered {
-            return;
+    fn message_kind(message: &OmniMessage<S>) -> Option<u8> {
+        let OmniMessage::Paxos(_, Message::SequencePaxos(message)) = message else { return None };
+        // An encoded enum begins with its variant. The kinds 0 and 1 remain for `Begin` and for heartbeats.
+        Some(2 + seedfast::encode(&message.msg, Default::default())[0])
+    }
+
+    fn accepts_links(&self) -> bool {
+        self.log.is_ready()
+    }
+
+    fn link_up(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
+        self.log.send_when_durable(peer, &OmniMessage::Begin(self.epoch.clone()), cx);
+        if let Some(paxos) = self.paxos.as_mut().filter(|_| self.epoch.members.contains(peer)) {
+            paxos.reconnected(pid(peer));
         }
-        match self.links.receive(from, stamp) {
-            // A node that shares no instance with the sender has no other reason to send it a frame.
-            FrameOrder::OtherIncarnation => return cx.send(from, &(Vec::new(), self.links.stamp(from))),
-            FrameOrder::Discard => return,
-            FrameOrder::Reconnected => {
-                let shared =
-                    self.instances.values_mut().filter(|instance| instance.config.nodes.contains(&pid(from)));
-                shared.for_each(|instance| instance.paxos.reconnected(pid(from)));
-            }
-            FrameOrder::Next => {}
+    }
+
+    fn receive(&mut self, from: NodeId, message: OmniMessage<S>, cx: &mut Context<'_, Self>) {
+        if let OmniMessage::Begin(epoch) = &message
+            && epoch.number >= self.epoch.number
+            && epoch.members.contains(from)
+        {
+            // A new member has stored the values, so an operator may now switch the former ones off.
+            cx.set_members(epoch.number.into(), epoch.members);
         }
-        for OmniBatch { config, messages } in batches {
-            let id = config.configuration_id;
-            self.join(config, MemoryStorage::default(), cx.node);
-            let instance = self.instances.get_mut(&id).expect("messages are sent to members");
-            messages.into_iter().for_each(|message| instance.paxos.handle_incoming(message));
+        match message {
+            OmniMessage::Begin(epoch) if epoch.number > self.epoch.number => self.begin(epoch, cx),
+            OmniMessage::Paxos(number, message) if number == self.epoch.number => self.step(message, cx),
+            _ => {}
         }
     }
 
     fn timer(&mut self, _: TimerId, cx: &mut Context<'_, Self>) {
-        self.instances.values_mut().for_each(|instance| instance.paxos.tick());
-        self.work(cx);
-        cx.set_timer(TICK, TICK_INTERVAL);
+        if let Some(paxos) = &mut self.paxos {
+            paxos.tick();
+            cx.set_timer(TICK, TICK_INTERVAL);
+        }
     }
 
     fn input(&mut self, input: Input, cx: &mut Context<'_, Self>) {
-        if let Err(error) = self.try_input(input, cx) {
-            cx.out.halt(&error.to_string());
+        if input == Input::EndOfBurst {
+            self.flush(cx);
+            if !self.is_leader() {
+                for reply in std::mem::take(&mut self.proposals).into_values() {
+                    cx.respond(reply, &OmniResponse::LostLeadership);
+                }
+            }
         }
+        if let Some(event) = self.log.input(&input, cx.out).filter(|event| event.is_recovery) {
+            let mut memory = MemoryStorage::default();
+            let ops = event.records.into_iter().flatten().map(|change| change.0).collect();
+            memory.write_atomically(ops).expect("memory does not fail");
+            self.run(event.checkpoint.unwrap_or_else(|| self.epoch.clone()), memory, cx);
+        }
+    }
+}
+
+impl<const S: bool> TypedService for OmniNode<S> {
+    type Request = OmniRequest;
+    type Response = OmniResponse;
+
+    fn request(&mut self, request: OmniRequest, reply: ReplyTo, cx: &mut Context<'_, Self>) {
+        let is_leader = self.is_leader();
+        let Some(paxos) = &mut self.paxos else { return cx.respond(reply, &OmniResponse::TryAnother) };
+        let (key, value) = match request {
+            OmniRequest::TakeOver => {
+                paxos.try_become_leader();
+                return cx.respond(reply, &OmniResponse::Done);
+            }
+            _ if !is_leader => return cx.respond(reply, &OmniResponse::TryAnother),
+            OmniRequest::Reconfigure(members) => {
+                let response = match paxos.reconfigure(configuration(self.epoch.number + 1, members), None) {
+                    Ok(()) => OmniResponse::Done,
+                    Err(_) if members.len() < 2 => OmniResponse::TooFewMembers,
+                    Err(_) => OmniResponse::TryAnother,
+                };
+                return cx.respond(reply, &response);
+            }
+            OmniRequest::Put(key, value) => (key, Some(value)),
+            OmniRequest::Get(key) => (key, None),
+        };
+        let id = cx.random.next();
+        match paxos.append(OmniCommand { id, key, value }) {
+            Ok(()) => _ = self.proposals.insert(id, reply),
+            Err(_) => cx.respond(reply, &OmniResponse::TryAnother),
+        }
+    }
+
+    fn disposition(response: &OmniResponse) -> Disposition {
+        match response {
+            OmniResponse::TryAnother => Disposition::Redirect(None),
+            OmniResponse::LostLeadership => Disposition::InDoubt,
+            _ => Disposition::Completed,
+        }
+    }
+
+    fn is_idempotent(request: &OmniRequest) -> bool {
+        matches!(request, OmniRequest::Get(_))
+    }
+
+    fn is_administrative(request: &OmniRequest) -> bool {
+        matches!(request, OmniRequest::Reconfigure(_) | OmniRequest::TakeOver)
     }
 }

@@ -10,8 +10,8 @@ pub(super) struct ProtocolBug {
 }
 
 pub(super) static BUGS: [ProtocolBug; 7] = [
-    ProtocolBug { name: "raft-rs-batch-append", breaks: &["agreement", "log-matching"] },
-    ProtocolBug { name: "raft-rs-request-snapshot", breaks: &["agreement", "log-matching"] },
+    ProtocolBug { name: "raft-rs-batch-append", breaks: &["acknowledged entries are stored"] },
+    ProtocolBug { name: "raft-rs-request-snapshot", breaks: &["acknowledged entries are stored"] },
     ProtocolBug { name: "raft-rs-slow-snapshot", breaks: &["panic"] },
     ProtocolBug { name: "raft-rs-slow-entries", breaks: &["panic"] },
     ProtocolBug { name: "craq-expiry-ignores-renewal", breaks: &["leased"] },

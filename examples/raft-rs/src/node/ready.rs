@@ -1,213 +1,144 @@
-//! Handles each `Ready` in the documented order, with blocking writes or with writes in the background.
+//! Handles each `Ready`: writes it in the background, sends its messages and applies its committed entries.
 
-use super::{APPLY, RaftNode};
-use crate::options::RaftWrites;
-use crate::scene::RaftEvent;
-use crate::storage::{AppliedState, RaftChange};
-use raft::eraftpb::Message;
-use raft::{Ready, StateRole};
-use seedfast_boundary::{BufferMut, Duration, Input, Now, Outbox};
-use seedfast_typed::encode;
-use std::collections::VecDeque;
+use super::requests::RaftResponse;
+use super::{RaftProcess, node_id, node_set};
+use crate::RaftDefect::{LostCommit, RemovedLeaderPanics, RemovedLeaderStays, StaleRead, TermTwice};
+use crate::storage::{Protobuf, RaftChange};
+use protobuf::Message as _;
+use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType};
+use raft::{INVALID_ID, Ready, SnapshotStatus};
+use seedfast::decode;
+use seedfast::prelude::*;
 
-/// Maximum number of readies that are written in the background.
-const MOST_PENDING: usize = 60;
-/// Number of ticks after which a `HardState` that needs no sync is written.
-const COMMIT_TICKS: u64 = 20;
-
-/// What remains to be done for a `Ready` when its writes are durable.
-struct PendingReady {
-    number: u64,
-    /// Number of its last record in the log; 0 if it wrote nothing.
+/// What remains to be reported of a `Ready` when the log is durable up to `record`.
+pub(super) struct PendingReady {
     record: u64,
-    messages: Vec<Message>,
-    /// Index of its snapshot.
-    snapshot: Option<u64>,
+    number: u64,
+    /// The new members. An operator may switch the former ones off, so a restart must not return to those.
+    members: Option<(u64, PeerSet)>,
 }
 
-#[derive(Default)]
-pub(super) struct RaftReadies {
-    /// The readies that are written in the background, in order.
-    pending: VecDeque<PendingReady>,
-    /// The ready whose write blocks the node.
-    blocking: Option<(Ready, PendingReady)>,
-    /// The inputs that arrived while the node was blocked.
-    pub(super) deferred: VecDeque<Input>,
-    /// Number of the last durable record.
-    durable: u64,
-    /// The tick since which the commit index is ahead of the written one.
-    commit_unwritten_since: Option<u64>,
-}
+impl RaftProcess {
+    pub(super) fn handle_readies(&mut self, cx: &mut Context<'_, Self>) -> Result<(), LogError> {
+        while self.raw.has_ready() {
+            let former_members = self.raw.store().applied.members;
+            let mut ready = self.raw.ready();
+            if let Some(soft) = ready.ss() {
+                cx.log(format_args!("is {:?} in term {}", soft.raft_state, self.raw.raft.term));
+                self.abandon_requests(cx);
+            }
+            self.persist(&ready, cx)?;
+            let number = ready.number();
+            let early = ready.take_messages();
+            let late = ready.take_persisted_messages();
+            let committed = ready.take_committed_entries();
+            let reads = ready.take_read_states();
+            self.raw.advance_append_async(ready);
 
-impl RaftReadies {
-    pub(super) fn is_blocked(&self) -> bool {
-        self.blocking.is_some()
+            let must_wait = self.log.durable() < self.term_record && self.avoids(TermTwice);
+            // Only a leader has early messages. A term that no other node has seen may be lost and led again.
+            if !must_wait && !early.is_empty() && self.announced_term != self.raw.raft.term {
+                self.announced_term = self.raw.raft.term;
+                cx.log(format_args!("leads term {}", self.announced_term));
+            }
+            self.send(early, must_wait, cx);
+            self.send(late, true, cx);
+            committed.iter().for_each(|entry| self.apply(entry, cx));
+            self.serve_reads(reads, cx);
+            let members = self.raw.store().applied.members.filter(|members| Some(*members) != former_members);
+            self.pending.push_back(PendingReady { record: self.log.appended(), number, members });
+            self.finish_durable(cx);
+        }
+        Ok(())
     }
 
-    pub(super) fn is_writing(&self) -> bool {
-        !self.pending.is_empty()
-    }
-}
+    fn persist(&mut self, ready: &Ready, cx: &mut Context<'_, Self>) -> Result<(), LogError> {
+        let former_term = self.raw.store().hard_state.0.term;
+        let mut changes = Vec::new();
+        if !ready.snapshot().is_empty() {
+            cx.log(format_args!("installs a snapshot up to {}", ready.snapshot().get_metadata().index));
+            changes.push(RaftChange::Restore(decode(&ready.snapshot().data).expect("a leader encoded it")));
+        }
+        changes.extend(ready.entries().iter().cloned().map(Protobuf).map(RaftChange::Append));
+        changes.extend(ready.hs().cloned().map(Protobuf).map(RaftChange::SetHardState));
+        changes.iter().for_each(|change| self.raw.mut_store().change(change));
 
-impl RaftNode {
-    pub(super) fn handle_readies(&mut self, now: Now, out: &mut Outbox) {
-        while !self.readies.is_blocked()
-            && !self.application.is_removed
-            && self.readies.pending.len() < MOST_PENDING
-            && self.raft.has_ready()
-        {
-            self.handle_ready(out);
-            self.replace_timeout(out);
-            self.requests.respond_to_reads(self.raft.store().applied.index, out);
-            if self.options.lazy && !self.application.committed.is_empty() {
-                out.timer(APPLY, Some(now.monotonic + Duration::from_micros(self.random.below(30_000))));
+        let must_write = ready.must_sync() || (ready.hs().is_some() && self.avoids(LostCommit));
+        // A checkpoint also contains the changes that did not fit into the log.
+        if must_write && (self.log.append(changes).is_err() || self.log.needs_checkpoint()) {
+            self.raw.mut_store().compact();
+            self.log.checkpoint(self.raw.store())?;
+        }
+        if self.raw.raft.term != former_term {
+            self.term_record = self.log.appended();
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, messages: Vec<Message>, must_wait: bool, cx: &mut Context<'_, Self>) {
+        for message in messages {
+            let Some(to) = node_id(message.to) else { continue };
+            if message.msg_type == MessageType::MsgSnapshot {
+                // The leader then probes the follower, and sends another snapshot if this one was lost.
+                self.raw.report_snapshot(message.to, SnapshotStatus::Finish);
+            }
+            if must_wait {
+                self.log.send_when_durable(to, &Protobuf(message), cx);
+            } else {
+                cx.send(to, &Protobuf(message));
             }
         }
     }
 
-    fn handle_ready(&mut self, out: &mut Outbox) {
-        let mut ready = self.raft.ready();
-        self.requests.confirm_reads(ready.take_read_states());
-        let (early, mut messages) = (ready.take_messages(), ready.take_persisted_messages());
-        let is_elected =
-            ready.must_sync() && ready.ss().is_some_and(|soft| soft.raft_state == StateRole::Leader);
-        if self.options.hold_early_messages && (is_elected || self.readies.is_writing()) {
-            messages.extend(early);
+    pub(super) fn finish_durable(&mut self, cx: &mut Context<'_, Self>) {
+        while let Some(pending) = self.pending.pop_front_if(|pending| pending.record <= self.log.durable()) {
+            self.raw.on_persist_ready(pending.number);
+            if let Some((version, members)) = pending.members {
+                cx.set_members(version, members);
+            }
+        }
+        // raft-rs panics if a snapshot is reported as applied before it is persisted.
+        let applied = self.raw.store().applied.index;
+        let log = &self.raw.raft.raft_log;
+        if log.applied < applied && applied <= log.persisted {
+            self.raw.advance_apply_to(applied);
+        }
+    }
+
+    fn apply(&mut self, entry: &Entry, cx: &mut Context<'_, Self>) {
+        let write: Option<(u64, u64)> = decode(&entry.data).ok();
+        cx.log(format_args!("applies {write:?} of term {} at index {}", entry.term, entry.index));
+        let applied = &mut self.raw.mut_store().applied;
+        invariant!("order", entry.index == applied.index + 1, "{} follows {}", entry.index, applied.index);
+        applied.index = entry.index;
+        applied.term = entry.term;
+        applied.values.extend(write);
+        if entry.entry_type == EntryType::EntryConfChangeV2 {
+            self.apply_change(entry, cx);
+        }
+        if let Some(reply) = self.proposals.remove(&entry.context[..]) {
+            cx.respond(reply, &RaftResponse::Done);
+        }
+    }
+
+    fn apply_change(&mut self, entry: &Entry, cx: &mut Context<'_, Self>) {
+        let change = ConfChangeV2::parse_from_bytes(&entry.data).expect("a leader encoded it");
+        let configuration = self.raw.apply_conf_change(&change).expect("a committed change can be applied");
+        cx.log(format_args!("has {configuration:?}"));
+        let steps_down = if configuration.learners.contains(&self.raw.raft.id) {
+            self.avoids(StaleRead)
         } else {
-            self.send(early, out);
+            self.avoids(RemovedLeaderPanics) && self.avoids(RemovedLeaderStays)
+        };
+        if self.is_leader() && !self.raw.raft.promotable() && steps_down {
+            let term = self.raw.raft.term;
+            self.raw.raft.become_follower(term, INVALID_ID);
         }
-
-        let restore = self.restore(&ready, out);
-        let snapshot = restore.is_some().then(|| self.raft.store().applied.index);
-        self.application.committed.extend(ready.take_committed_entries());
-        if !self.options.background && !self.options.lazy {
-            self.apply(out);
+        let applied = &mut self.raw.mut_store().applied;
+        if configuration.voters_outgoing.is_empty() {
+            let members = node_set(&configuration.voters).or(node_set(&configuration.learners));
+            applied.members = Some((entry.index, members));
         }
-        if self.application.is_removed {
-            return;
-        }
-        let record = self.persist(&ready, restore);
-        let pending = PendingReady { number: ready.number(), record, messages, snapshot };
-        if self.options.background {
-            self.raft.advance_append_async(ready);
-            self.readies.pending.push_back(pending);
-            self.finish_pending(out);
-            if !self.options.lazy {
-                self.apply_and_advance(out);
-            }
-        } else if record == 0 {
-            self.advance(ready, pending, out);
-        } else {
-            self.readies.blocking = Some((ready, pending));
-        }
-    }
-
-    /// Installs the snapshot of a ready, if it has one, and returns the change to write.
-    fn restore(&mut self, ready: &Ready, out: &mut Outbox) -> Option<RaftChange> {
-        let snapshot = Some(ready.snapshot()).filter(|snapshot| !snapshot.is_empty())?;
-        let metadata = snapshot.get_metadata();
-        let (index, term, members) = (metadata.index, metadata.term, metadata.get_conf_state().clone());
-        let digest = u64::from_le_bytes(snapshot.data[..].try_into().expect("a snapshot is a digest"));
-        RaftEvent::Restored { index, digest }.report(out);
-        let change = RaftChange::Restore(AppliedState { index, term, digest, members });
-        self.raft.mut_store().change(&change);
-        self.application.committed.clear();
-        Some(change)
-    }
-
-    /// Stores the entries and the `HardState` of a ready. Returns the number of the last record, 0 if it needs none.
-    fn persist(&mut self, ready: &Ready, restore: Option<RaftChange>) -> u64 {
-        let mut changes = Vec::from_iter(restore);
-        if self.options.writes == RaftWrites::SplitInOneFile && self.readies.commit_unwritten_since.is_some()
-        {
-            changes.push(self.hard_state());
-        }
-        for entry in ready.entries() {
-            let change = RaftChange::Append(entry.clone());
-            self.raft.mut_store().change(&change);
-            changes.push(change);
-        }
-        if let Some(hard_state) = ready.hs() {
-            self.raft.mut_store().hard_state = hard_state.clone();
-            self.readies.commit_unwritten_since.get_or_insert(self.ticks);
-        }
-        if !ready.must_sync() {
-            return 0;
-        }
-        if self.options.writes != RaftWrites::Atomic {
-            if ready.hs().is_none() {
-                return self.write(&changes);
-            }
-            if !changes.is_empty() {
-                self.write(&std::mem::take(&mut changes));
-                self.wal.barrier();
-            }
-        }
-        self.readies.commit_unwritten_since = None;
-        changes.push(self.hard_state());
-        self.write(&changes)
-    }
-
-    fn hard_state(&self) -> RaftChange {
-        RaftChange::SetHardState(self.raft.store().hard_state.clone())
-    }
-
-    pub(super) fn write(&mut self, changes: &[RaftChange]) -> u64 {
-        self.wal.append(&encode(&changes, BufferMut::new()))
-    }
-
-    pub(super) fn write_overdue_commit(&mut self) {
-        if self.readies.commit_unwritten_since.take_if(|since| *since + COMMIT_TICKS < self.ticks).is_some() {
-            self.write(&[self.hard_state()]);
-        }
-    }
-
-    pub(super) fn on_durable(&mut self, record: u64, now: Now, out: &mut Outbox) {
-        self.readies.durable = record;
-        self.finish_pending(out);
-        if let Some((ready, pending)) = self.readies.blocking.take_if(|(_, pending)| pending.record <= record)
-        {
-            self.advance(ready, pending, out);
-            self.handle_readies(now, out);
-            while !self.readies.is_blocked()
-                && !self.application.is_removed
-                && let Some(input) = self.readies.deferred.pop_front()
-            {
-                self.step(now, input, out);
-                self.handle_readies(now, out);
-            }
-        }
-        self.replace_timeout(out);
-    }
-
-    /// Finishes a ready whose write blocked the node.
-    fn advance(&mut self, ready: Ready, pending: PendingReady, out: &mut Outbox) {
-        self.send(pending.messages, out);
-        let mut light = self.raft.advance_append(ready);
-        if let Some(commit) = light.commit_index() {
-            self.raft.mut_store().hard_state.commit = commit;
-            self.readies.commit_unwritten_since.get_or_insert(self.ticks);
-        }
-        if let Some(index) = pending.snapshot {
-            self.raft.advance_apply_to(index);
-        }
-        self.application.committed.extend(light.take_committed_entries());
-        self.send(light.take_messages(), out);
-        if !self.options.lazy {
-            self.apply_and_advance(out);
-        }
-    }
-
-    /// Finishes the readies whose writes in the background are durable.
-    fn finish_pending(&mut self, out: &mut Outbox) {
-        let durable = self.readies.durable;
-        while let Some(pending) = self.readies.pending.pop_front_if(|pending| pending.record <= durable) {
-            self.raft.on_persist_ready(pending.number);
-            // raft-rs panics if a snapshot is reported as applied before it is persisted.
-            if let Some(index) = pending.snapshot.filter(|index| *index >= self.raft.raft.raft_log.applied) {
-                self.raft.advance_apply_to(index);
-            }
-            self.send(pending.messages, out);
-        }
+        applied.configuration = Protobuf(configuration);
     }
 }

@@ -1,106 +1,152 @@
-//! The requests of clients. The response to a write or a read is the index at which it took effect.
+//! The requests of clients and of the operator.
 
-use super::RaftNode;
-use crate::clients::RaftRequest;
+use super::{RaftProcess, node_id, node_set, raft_id};
+use crate::RaftDefect;
 use raft::ReadState;
-use raft::eraftpb::{
-    ConfChange, ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry,
-};
-use seedfast_boundary::random::Random;
-use seedfast_boundary::{Input, Outbox};
-use seedfast_typed::ReplyTo;
-use std::collections::BTreeMap;
+use raft::eraftpb::ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
+use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeV2};
+use seedfast::boundary::BufferMut;
+use seedfast::prelude::*;
+use serde::{Deserialize, Serialize};
+use std::mem::take;
 
-#[derive(Default)]
-pub(super) struct RaftRequests {
-    /// The writes and reads that raft-rs is working on, by their context.
-    open: BTreeMap<Vec<u8>, ReplyTo>,
-    /// The reads that wait until an index is applied.
-    confirmed: Vec<(u64, ReplyTo)>,
+#[derive(Debug, Serialize, Deserialize)]
+pub enum RaftRequest {
+    Put(u64, u64),
+    Get(u64),
+    /// All other nodes are removed.
+    SetMembers {
+        voters: PeerSet,
+        learners: PeerSet,
+    },
+    HandOver(NodeId),
+    /// The receiver asks its leader for a snapshot.
+    RequestSnapshot,
 }
 
-impl RaftRequests {
-    pub(super) fn respond_to_write(&mut self, entry: &Entry, out: &mut Outbox) {
-        if let Some(reply_to) = self.open.remove(&entry.context[..]) {
-            reply_to.respond(&entry.index, out);
+#[derive(Debug, Serialize, Deserialize)]
+pub enum RaftResponse {
+    Done,
+    Value(Option<u64>),
+    Refused,
+    /// This node cannot serve the request now. It names the leader, if there is one.
+    TryAgain(Option<NodeId>),
+    LostLeadership,
+}
+
+pub(super) struct IndexedRead {
+    key: u64,
+    reply: ReplyTo,
+    /// The index that has to be applied first, once a quorum has confirmed it.
+    index: Option<u64>,
+}
+
+impl TypedService for RaftProcess {
+    type Request = RaftRequest;
+    type Response = RaftResponse;
+
+    fn request(&mut self, request: RaftRequest, reply: ReplyTo, cx: &mut Context<'_, Self>) {
+        let context = cx.random.next().to_le_bytes().to_vec();
+        let try_again = RaftResponse::TryAgain(node_id(self.raw.raft.leader_id));
+        let is_proposed = match request {
+            RaftRequest::RequestSnapshot => {
+                let is_sent =
+                    !self.avoids(RaftDefect::RequestSnapshot) && self.raw.request_snapshot().is_ok();
+                return cx.respond(reply, &if is_sent { RaftResponse::Done } else { RaftResponse::Refused });
+            }
+            // A follower would forward a proposal, which the network could duplicate.
+            _ if !self.is_leader() => false,
+            RaftRequest::Put(key, value) => {
+                let data = seedfast::encode(&(key, value), BufferMut::new());
+                self.raw.propose(context.clone(), data.to_vec()).is_ok()
+            }
+            // raft-rs would silently drop these two.
+            RaftRequest::Get(_) if !self.raw.raft.commit_to_current_term() => false,
+            RaftRequest::SetMembers { .. } if self.raw.raft.has_pending_conf() => false,
+            RaftRequest::Get(key) => {
+                self.reads.insert(context.clone(), IndexedRead { key, reply, index: None });
+                return self.raw.read_index(context);
+            }
+            RaftRequest::SetMembers { voters, learners }
+                if voters.is_empty() || !voters.and(learners).is_empty() =>
+            {
+                return cx.respond(reply, &RaftResponse::Refused);
+            }
+            RaftRequest::SetMembers { voters, learners } => {
+                let change = self.change_to(voters, learners);
+                let is_empty = change.changes.is_empty();
+                if is_empty && (self.avoids(RaftDefect::EmptyChange) || !self.is_joint()) {
+                    return cx.respond(reply, &RaftResponse::Done);
+                }
+                // In a joint configuration, raft-rs drops any other change than an empty one.
+                (is_empty || !self.is_joint())
+                    && self.raw.propose_conf_change(context.clone(), change).is_ok()
+            }
+            RaftRequest::HandOver(node) => {
+                self.raw.transfer_leader(raft_id(node));
+                return cx.respond(reply, &RaftResponse::Done);
+            }
+        };
+        if is_proposed {
+            self.proposals.insert(context, reply);
+        } else {
+            cx.respond(reply, &try_again);
         }
     }
 
-    pub(super) fn confirm_reads(&mut self, states: Vec<ReadState>) {
-        // A read state is returned twice if its message was duplicated.
-        let first = |state: ReadState| Some((state.index, self.open.remove(&state.request_ctx)?));
-        self.confirmed.extend(states.into_iter().filter_map(first));
+    fn disposition(response: &RaftResponse) -> Disposition {
+        match *response {
+            RaftResponse::TryAgain(leader) => Disposition::Redirect(leader),
+            RaftResponse::LostLeadership => Disposition::InDoubt,
+            _ => Disposition::Completed,
+        }
     }
 
-    pub(super) fn respond_to_reads(&mut self, applied: u64, out: &mut Outbox) {
-        for (_, reply_to) in self.confirmed.extract_if(.., |(index, _)| *index <= applied) {
-            reply_to.respond(&applied, out);
-        }
+    fn is_idempotent(request: &RaftRequest) -> bool {
+        matches!(request, RaftRequest::Get(_))
+    }
+
+    fn is_administrative(request: &RaftRequest) -> bool {
+        !matches!(request, RaftRequest::Put(..) | RaftRequest::Get(_))
     }
 }
 
-impl RaftNode {
-    /// Passes a request to raft-rs. One that it refuses gets no response, so the client times out.
-    pub(super) fn request(&mut self, input: &Input) {
-        let Some((request, reply_to)) = ReplyTo::request(input) else { return };
-        match request {
-            RaftRequest::Write(id) => {
-                let context = id.to_le_bytes().to_vec();
-                self.requests.open.insert(context.clone(), reply_to);
-                _ = self.raft.propose(context.clone(), context);
-            }
-            RaftRequest::Read(_) if self.must_not_read() => {}
-            RaftRequest::Read(id) => {
-                self.requests.open.insert(id.to_le_bytes().to_vec(), reply_to);
-                self.raft.read_index(id.to_le_bytes().to_vec());
-            }
-            RaftRequest::Change(seed) => {
-                let change = self.draw_change(&mut Random::from_seed(seed));
-                _ = match (change.changes.as_slice(), change.transition) {
-                    // Half of the simple changes use the older message.
-                    ([single], ConfChangeTransition::Auto) if seed % 2 == 0 => {
-                        let (node_id, change_type) = (single.node_id, single.change_type);
-                        self.raft.propose_conf_change(
-                            vec![],
-                            ConfChange { node_id, change_type, ..Default::default() },
-                        )
-                    }
-                    _ => self.raft.propose_conf_change(vec![], change),
-                };
-            }
-            RaftRequest::LeaveJoint => _ = self.raft.propose_conf_change(vec![], ConfChangeV2::default()),
-            RaftRequest::Transfer(id) => self.raft.transfer_leader(id),
-            RaftRequest::RequestSnapshot => _ = self.raft.request_snapshot(),
-        }
-    }
-
-    /// Draws a change of up to three members that leaves at least one voter.
-    fn draw_change(&self, random: &mut Random) -> ConfChangeV2 {
-        use ConfChangeTransition::{Auto, Explicit, Implicit};
-        use ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
-        let members = self.raft.raft.prs().conf().to_conf_state();
-        let mut voters = members.voters.len();
+impl RaftProcess {
+    fn change_to(&self, voters: PeerSet, learners: PeerSet) -> ConfChangeV2 {
+        let present = &self.raw.store().applied.configuration.0;
+        let present_voters = node_set(&present.voters);
+        let present_learners = node_set(&present.learners);
         let mut change = ConfChangeV2::default();
-        for _ in 0..if random.below(2) == 0 { 1 } else { 1 + random.below(3) } {
-            let node_id = 1 + random.below(self.options.nodes);
-            let change_type =
-                [AddNode, AddNode, RemoveNode, RemoveNode, AddLearnerNode][random.below(5) as usize];
-            let (is_voter, is_learner) =
-                (members.voters.contains(&node_id), members.learners.contains(&node_id));
-            let is_sensible = match change_type {
-                AddNode => !is_voter,
-                _ if is_voter => voters > 1,
-                RemoveNode => is_learner,
-                AddLearnerNode => !is_learner,
-            };
-            if is_sensible && change.changes.iter().all(|single| single.node_id != node_id) {
-                voters = voters + usize::from(change_type == AddNode) - usize::from(is_voter);
-                change.changes.push(ConfChangeSingle { node_id, change_type, ..Default::default() });
+        for (change_type, nodes) in [
+            (AddNode, voters.and_not(present_voters)),
+            (AddLearnerNode, learners.and_not(present_learners)),
+            (RemoveNode, present_voters.or(present_learners).and_not(voters.or(learners))),
+        ] {
+            for node_id in nodes.iter().map(raft_id) {
+                change.changes.push(ConfChangeSingle { change_type, node_id, ..Default::default() });
             }
         }
-        if !change.changes.is_empty() || self.options.empty_changes {
-            change.transition = [Implicit, Explicit, Auto, Auto][random.below(4) as usize];
+        if self.config.setting("explicit-joint") == 1 {
+            change.transition = ConfChangeTransition::Explicit;
         }
         change
+    }
+
+    pub(super) fn serve_reads(&mut self, confirmed: Vec<ReadState>, cx: &mut Context<'_, Self>) {
+        for state in confirmed {
+            self.reads.entry(state.request_ctx).and_modify(|read| read.index = Some(state.index));
+        }
+        let applied = &self.raw.store().applied;
+        let is_applied = |index| index <= applied.index;
+        for (_, read) in self.reads.extract_if(.., |_, read| read.index.is_some_and(is_applied)) {
+            cx.respond(read.reply, &RaftResponse::Value(applied.values.get(&read.key).copied()));
+        }
+    }
+
+    pub(super) fn abandon_requests(&mut self, cx: &mut Context<'_, Self>) {
+        let reads = take(&mut self.reads).into_values().map(|read| read.reply);
+        for reply in take(&mut self.proposals).into_values().chain(reads) {
+            cx.respond(reply, &RaftResponse::LostLeadership);
+        }
     }
 }
