@@ -406,7 +406,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "mirrors a stored format, field by field",
     ),
     (
-        "Cluster Config Disk Options ProgramSpec ReplayArgs SimulationSpec TortureSettings TestCluster",
+        "Cluster Config Disk ProgramSpec ReplayArgs SimulationSpec TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     (
