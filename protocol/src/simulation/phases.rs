@@ -178,7 +178,10 @@ impl<S> Protocol<S> {
             window,
             ends_steady: is_declared && draws.of("steady ending").percent(STEADY_PERCENT),
         };
-        let mut plan = self.unedited_plan(nodes, Some(&search), seed);
+        // Like leaks, rival changes need a run without the default faults.
+        let calm = self.draws_rivals(nodes, &search, &draws).then_some(SeedFocus::Leaks);
+        let of_faults = ProtocolSearch { focus: calm.or(focus), window: search.window.clone(), ..search };
+        let mut plan = self.unedited_plan(nodes, Some(&of_faults), seed);
         self.draw_operations(&mut plan, &search, &draws);
         plan.set(PlanKey::TimeoutMillis, timers.main() / MILLI);
         plan.set(PlanKey::LongestTimerMillis, timers.longest() / MILLI);

@@ -60,12 +60,33 @@ pub(crate) fn assert_holds(scenario: &dyn Scenario, seeds: u64, counts: &[(&str,
     }
 }
 
-fn run_typed(scenario: &dyn Scenario, seed: u64, plan: &RunPlan) -> (Outcome, Vec<u8>) {
+pub(crate) fn run_typed(scenario: &dyn Scenario, seed: u64, plan: &RunPlan) -> (Outcome, Vec<u8>) {
     let (mut scene, mut trace) = (scenario.scene_typed(plan, seed).unwrap(), Memory::default());
     (run_plan(&mut World::new(), PlanRun::whole(seed, plan), None, &mut *scene, &mut trace).outcome, trace.0)
 }
 
 const REPLACED: (&str, &str) = ("lost disks", "nodes replaced");
+
+/// Whether a node is asked to add a spare on its own side, at the moment at which a partition begins.
+fn has_rival_change(plan: &RunPlan) -> bool {
+    plan.schedule().faults.windows(2).any(|pair| match (pair[0].fault.effect(), pair[1].fault.effect()) {
+        (Some(StrikeEffect::Split { sides, .. }), Some(StrikeEffect::Operator(step))) => {
+            pair[0].at == pair[1].at
+                && step.does == OperatorVerb::Add
+                && sides[1].contains(&step.nodes[0])
+                && sides[1].contains(&pair[1].fault.strike().unwrap().node)
+        }
+        _ => false,
+    })
+}
+
+#[test]
+fn the_sides_of_a_partition_get_rival_changes_unless_delays_are_bounded() {
+    let has_any =
+        |protocol: Protocol<Committee>| (0..300).any(|seed| has_rival_change(&protocol.plan_typed(seed)));
+    assert!(has_any(stepwise(Plain)));
+    assert!(!has_any(stepwise(Plain).max_message_delay(Duration::from_millis(20))));
+}
 
 #[test]
 fn single_steps_keep_within_the_assumptions_at_both_depths() {

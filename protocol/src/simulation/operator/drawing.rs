@@ -2,6 +2,8 @@
 //!
 //! Timed steps assume that all earlier ones have succeeded. The run withholds those that do not fit what has happened.
 
+mod rivals;
+
 use super::{ActionScope, OperatorSpec, RequestPurpose};
 use crate::Protocol;
 use seedfast_boundary::id::MAX_NODES;
@@ -139,7 +141,10 @@ impl<S> Protocol<S> {
             entries: Vec::new(),
             history: vec![(0, founders)],
         };
-        let has_triggers = if has_churn {
+        let has_triggers = if self.draws_rivals(founders.len() as u8, search, draws) {
+            draft.add_rivals(&search.window);
+            false
+        } else if has_churn {
             draft.add_churn(&search.window)
         } else {
             draft.add_timed_steps(&search.window);
