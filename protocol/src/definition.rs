@@ -4,7 +4,7 @@ use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, PeerSet, Process};
 use seedfast_typed::__private::{Messaging, ServingProcess, TypeShapes, set_messaging};
 use seedfast_typed::{MetricSet, Typed, TypedProcess, TypedService};
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -110,6 +110,8 @@ pub(crate) type DeviceFormatter =
 pub(crate) struct NodeGroup {
     pub(crate) count: u8,
     pub(crate) factory: NodeConstructor,
+    #[cfg_attr(not(feature = "sim"), allow(dead_code))]
+    pub(crate) node_type: TypeId,
     pub(crate) serves_clients: bool,
     /// `None` formats the device for a `TypedLog`.
     pub(crate) formatter: Option<DeviceFormatter>,

@@ -5,6 +5,7 @@ use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
 use seedfast_typed::__private::{Messaging, ServingProcess, protocol_node};
 use seedfast_typed::{TypedProcess, TypedService};
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::marker::PhantomData;
@@ -68,7 +69,8 @@ impl<S: TypedService> Protocol<S> {
         let factory: NodeConstructor = Arc::new(move |config| {
             Box::new(ServingProcess(protocol_node(node(config), config.nodes, config.has_transport)))
         });
-        self.with_group(NodeGroup { count, factory, serves_clients: true, formatter: None })
+        let node_type = TypeId::of::<T>();
+        self.with_group(NodeGroup { count, factory, node_type, serves_clients: true, formatter: None })
     }
 
     /// Adds nodes of another type that serve no clients, such as managers or witnesses. They get the next ids.
@@ -82,7 +84,8 @@ impl<S: TypedService> Protocol<S> {
     {
         let factory: NodeConstructor =
             Arc::new(move |config| Box::new(protocol_node(node(config), config.nodes, config.has_transport)));
-        self.with_group(NodeGroup { count, factory, serves_clients: false, formatter: None })
+        let node_type = TypeId::of::<T>();
+        self.with_group(NodeGroup { count, factory, node_type, serves_clients: false, formatter: None })
     }
 
     #[track_caller]

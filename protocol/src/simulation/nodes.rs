@@ -306,7 +306,7 @@ pub struct ClusterState<'a> {
     first: [Option<(NodeId, BorrowedProcess<'a>)>; 5],
     rest: Vec<(NodeId, BorrowedProcess<'a>)>,
     host: &'a LibraryHost,
-    impaired: PeerSet,
+    pub(super) impaired: PeerSet,
     members: PeerSet,
     /// Whether a judge has found a node of the type that it asked for.
     pub(super) was_read: Cell<bool>,

@@ -64,9 +64,15 @@ impl ProtocolScene {
         let impaired = self.budget.impaired().all.or(destroyed);
         self.running.impaired.set(impaired);
         // Judges of lines have no other way to follow the members.
-        self.observer.set_impaired(impaired.or(self.all_nodes().and_not(self.running.members())));
+        self.observer.set_impaired(self.excused().or(self.all_nodes().and_not(self.running.members())));
         // A node may halt because it reaches no other, or because its device does not respond.
         impaired.iter().for_each(|node| self.running.set_broken(node));
+    }
+
+    /// Returns the impaired nodes, and those that may wait for them to recover their data.
+    fn excused(&self) -> PeerSet {
+        let waiting = self.operated.as_ref().map(OperatedCluster::unable_to_recover).unwrap_or_default();
+        self.running.impaired.get().or(waiting)
     }
 
     fn all_nodes(&self) -> PeerSet {
@@ -118,7 +124,8 @@ impl ProtocolScene {
                 format!("a node is still starting after {recovery:?}"),
             ));
         }
-        let state = self.running.state();
+        let mut state = self.running.state();
+        state.impaired = self.excused();
         let mut failure = self
             .running
             .judges

@@ -1,8 +1,12 @@
 //! A replicated set whose nodes recover a lost disk from all others.
 
-use crate::operator::assert_holds;
-use crate::{run, violation_of};
+use crate::committee::Committee;
+use crate::operator::{assert_holds, run_typed};
+use crate::{run, seeds_with, violation_of};
 use seedfast_protocol::prelude::*;
+use seedfast_sim::__private::{PlanKey, TimedFault};
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{Fault, Impairment, Target};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -164,4 +168,35 @@ fn a_recovery_has_to_end() {
 fn only_a_restored_node_makes_room_for_the_next_loss() {
     violation_of(&restoring(MirrorBug::SkipsRecovery), "copies");
     assert_holds(&mirror(MirrorBug::SkipsRecovery), 100, &[("lost disks", "lost")]);
+}
+
+#[test]
+fn a_node_need_not_converge_while_its_recovery_waits_for_an_impaired_member() {
+    let node = |config: &NodeConfig| MirrorNode {
+        lacks_data: config.origin == NodeOrigin::LostData,
+        ..MirrorNode::default()
+    };
+    let protocol = Protocol::new("mirror", 5, node)
+        .recovers_lost_data()
+        .restored_when(|node: &MirrorNode| !node.lacks_data)
+        .tolerates(NodeLimit::Minority, LastingFault::ALL)
+        .converges("the other three", |nodes: &[&MirrorNode]| {
+            nodes.len() == 3 && nodes.iter().all(|node| !node.lacks_data)
+        });
+    let seed = seeds_with(&protocol, PlanKey::Founders).next().unwrap();
+    let mut plan = protocol.plan_typed(seed);
+    let down = Fault::Impair { target: Target::Node(0), how: Impairment::Down, lasts: None };
+    plan.schedule_mut().faults = vec![
+        TimedFault::new(500_000_000, down),
+        TimedFault::new(600_000_000, PlannedStrike::new(1, StrikeEffect::Wipe { lasts: 1_000_000 })),
+        TimedFault::new(900_000_000, Fault::Heal),
+    ];
+    assert_eq!(run_typed(&protocol, seed, &plan).0.broken, None);
+}
+
+#[test]
+fn a_condition_on_a_type_that_no_node_has_is_refused() {
+    let protocol = restoring(MirrorBug::None).restored_when(|_: &Committee| true);
+    let mistake = protocol.scene_typed(&protocol.plan_typed(0), 0).err().unwrap();
+    assert!(mistake.contains("Committee`, but no node has that type"), "{mistake}");
 }

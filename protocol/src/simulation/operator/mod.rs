@@ -19,7 +19,7 @@ use super::RequestId;
 use crate::Protocol;
 use seedfast_boundary::{Buffer, BufferMut, NodeId, PeerSet};
 use seedfast_typed::{Disposition, TypedProcess, TypedService, decode, encode};
-use std::any::Any;
+use std::any::{Any, TypeId, type_name};
 use std::sync::Arc;
 
 /// What one of the operator's requests is for.
@@ -44,7 +44,15 @@ enum ActionScope {
 type RequestBuilder<Q> = Arc<dyn Fn(RequestId, PeerSet) -> Q + Send + Sync>;
 type ResponseReader = Arc<dyn Fn(&[u8]) -> Option<OperatorResponse> + Send + Sync>;
 /// Returns whether the state of a node has the data of its lost disk again; `None` for another type of node.
-pub(super) type RestoredCondition = Arc<dyn Fn(&dyn Any) -> Option<bool> + Send + Sync>;
+type StatePredicate = Arc<dyn Fn(&dyn Any) -> Option<bool> + Send + Sync>;
+
+/// What `restored_when` has stated for one type of nodes.
+#[derive(Clone)]
+pub(super) struct RestoredCondition {
+    node_type: TypeId,
+    type_name: &'static str,
+    holds: StatePredicate,
+}
 
 /// What an operator can request of a protocol whose requests have the type `Q`, and whose responses have the type `R`.
 #[must_use = "pass it to `Protocol::operator`"]
@@ -256,7 +264,11 @@ impl<S: TypedService> Protocol<S> {
         mut self,
         is_restored: impl Fn(&T) -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.simulation.restored.push(Arc::new(move |state| state.downcast_ref().map(&is_restored)));
+        self.simulation.restored.push(RestoredCondition {
+            node_type: TypeId::of::<T>(),
+            type_name: type_name::<T>(),
+            holds: Arc::new(move |state| state.downcast_ref().map(&is_restored)),
+        });
         self
     }
 }
@@ -290,6 +302,13 @@ impl<S> Protocol<S> {
                 "it has `restored_when`, but no node returns with a new disk: declare `recovers_lost_data`"
                     .into(),
             );
+        }
+        for RestoredCondition { node_type, type_name, .. } in &self.simulation.restored {
+            if !self.definition.groups.iter().any(|group| group.node_type == *node_type) {
+                return Err(format!(
+                    "its `restored_when` takes a `{type_name}`, but no node has that type: name the type of its nodes"
+                ));
+            }
         }
         Ok(())
     }

@@ -173,7 +173,13 @@ impl OperatedCluster {
     /// Returns whether a node has its data again, if it runs and the protocol has stated that for its type.
     fn is_restored(&self, node: NodeId) -> Option<bool> {
         let slot = Some(self.running.slot(node)).filter(|slot| slot.phase.get() == NodePhase::Running)?;
-        self.rules.restored.iter().find_map(|is_restored| is_restored(slot.borrow().state()))
+        self.rules.restored.iter().find_map(|condition| (condition.holds)(slot.borrow().state()))
+    }
+
+    /// Returns the nodes that lack their data while a member is impaired. A recovery may need a response of every member.
+    pub(in crate::simulation) fn unable_to_recover(&self) -> PeerSet {
+        let is_whole = self.running.impaired.get().and(self.running.members()).is_empty();
+        if is_whole { PeerSet::EMPTY } else { self.restoring }
     }
 
     #[inline]
@@ -221,9 +227,8 @@ impl OperatedCluster {
             }
             return Some(FailureRecord::new("change of members", what));
         }
-        // A recovery may need a response of every other member.
         let node = self.restoring.and(members).iter().find(|node| self.is_restored(*node) == Some(false))?;
-        self.running.impaired.get().and(members).is_empty().then(|| {
+        (!self.unable_to_recover().contains(node)).then(|| {
             FailureRecord::new(
                 "lost data",
                 format!("{node} has not recovered the data of its lost disk after {time:?} {faults}"),
