@@ -247,6 +247,10 @@ fn in_example(subcommand: &str, folder: &Path) -> Command {
         // The same Rust code, without minutes of compiling SQLite and aws-lc.
         cargo.args(["--no-default-features", "--features", "ring"]);
     }
+    if folder.ends_with("examples/libraries") {
+        // Only its tests compile the large libraries.
+        cargo.arg("--no-default-features");
+    }
     // Nothing is run, and workspaces share a dependency only if their profiles agree.
     for setting in ["opt-level=0", "debug=false", "debug-assertions=true", "overflow-checks=true"] {
         cargo.arg(format!("--config=profile.dev.{setting}"));

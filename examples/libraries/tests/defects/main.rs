@@ -1,0 +1,6 @@
+//! Proves the defects of `docs/simulating/found.md` with each library alone. The tests assert the wrong behaviour.
+
+mod documents;
+mod noraft;
+mod smoltcp;
+mod viewstamped;

@@ -1,0 +1,48 @@
+//! Seeds find the defects of `docs/simulating/found.md`, and the other libraries hold.
+
+use std::process::Command;
+
+/// Runs a campaign, and requires a report with each of the `expected` strings.
+fn check(program: &str, scenario: &str, seeds: &str, expected: &[&str]) {
+    let mut command = Command::new(program);
+    command.args(["run", scenario, "--seeds", seeds, "--keep-going", "--no-shrink", "--out", scenario]);
+    let output = command.current_dir(env!("CARGO_TARGET_TMPDIR")).output().unwrap();
+    let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    // Other codes mean bad usage, or a seed that did not replay.
+    assert!(matches!(output.status.code(), Some(0 | 1)), "{report}");
+    assert!(expected.iter().all(|part| report.contains(part)), "{expected:?} are not all in:\n{report}");
+}
+
+#[test]
+fn noraft_breaks() {
+    let program = env!("CARGO_BIN_EXE_noraft");
+    check(program, "members", "14..15", &["a change has not completed"]);
+    check(program, "batched", "30..31", &["self.contains(entries.prev_position)"]);
+}
+
+#[test]
+fn viewstamped_replication_breaks() {
+    let expected = ["Out of bounds access", "stalled", "subtract with overflow"];
+    check(env!("CARGO_BIN_EXE_viewstamped"), "viewstamped", "0..18", &expected);
+}
+
+#[test]
+fn two_of_three_crdts_diverge() {
+    let program = env!("CARGO_BIN_EXE_documents");
+    check(program, "yrs", "770..771", &["equal documents in yrs"]);
+    check(program, "crdts-map", "13..14", &["equal documents in crdts-map"]);
+    check(program, "crdts-set", "0..10", &["HELD"]);
+}
+
+#[test]
+fn smoltcp_stalls_and_kcp_holds() {
+    let program = env!("CARGO_BIN_EXE_transports");
+    check(program, "smoltcp", "5..6", &["everything arrives in smoltcp"]);
+    check(program, "kcp", "0..10", &["HELD"]);
+}
+
+#[test]
+fn plumtree_and_raft_consensus_hold() {
+    check(env!("CARGO_BIN_EXE_plumtree"), "plumtree", "0..10", &["HELD"]);
+    check(env!("CARGO_BIN_EXE_raft-consensus"), "raft-consensus", "0..10", &["HELD"]);
+}
