@@ -218,7 +218,7 @@ impl<const S: bool> TypedProcess for OmniNode<S> {
         self.log.is_ready()
     }
 
-    fn link_up(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
+    fn on_link_up(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
         self.log.send_when_durable(peer, &OmniMessage::Begin(self.epoch.clone()), cx);
         if let Some(paxos) = self.paxos.as_mut().filter(|_| self.epoch.members.contains(peer)) {
             paxos.reconnected(pid(peer));

@@ -86,12 +86,12 @@ impl TypedProcess for TreeMember {
         cx.set_timer(TimerId(0), TICK);
     }
 
-    fn link_up(&mut self, peer: NodeId, cx: &mut Context<Self>) {
+    fn on_link_up(&mut self, peer: NodeId, cx: &mut Context<Self>) {
         self.node.handle_neighbor_up(&peer);
         self.act(cx);
     }
 
-    fn link_down(&mut self, peer: NodeId, cx: &mut Context<Self>) {
+    fn on_link_down(&mut self, peer: NodeId, cx: &mut Context<Self>) {
         self.node.handle_neighbor_down(&peer);
         self.act(cx);
     }

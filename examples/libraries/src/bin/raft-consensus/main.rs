@@ -128,7 +128,7 @@ impl TypedProcess for ConsensusNode {
         self.raft.is_some()
     }
 
-    fn link_up(&mut self, peer: NodeId, cx: &mut Context<Self>) {
+    fn on_link_up(&mut self, peer: NodeId, cx: &mut Context<Self>) {
         self.call(cx, |raft, output| raft.peer_connected(output, server(peer)));
     }
 
