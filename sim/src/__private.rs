@@ -4,7 +4,7 @@ pub use crate::behaviours::{BehaviourId, BehaviourSet, FLAT_SEEDS, MAX_BEHAVIOUR
 pub use crate::compat::plan::{named_numbers, typed_numbers};
 pub use crate::contacts::{MissingEndpoint, MissingObject, ServerContacts, ServerSession};
 pub use crate::context::states::StateChange;
-pub use crate::context::storms::{STORM, StormThreshold};
+pub use crate::context::storms::{STORM, StormThreshold, flood_progress};
 pub use crate::context::writes::DescribedWrite;
 pub use crate::costs::{
     CostEvidence, LatencyHistogram, MeasuredCosts, MeasuredSize, NodeTraffic, SeedMaximum, SizeEvidence,

@@ -150,7 +150,7 @@ impl NetworkModel {
             }
             cx.traffic.messages += 1;
             cx.traffic.bytes += frame.len() as u64;
-            cx.storms.sent(from, id);
+            cx.storms.sent(from, to, id, &frame);
             let index = self.link(from, to);
             let draws = self.links[index].identify(cx.now());
             if (self.links[index].is_faulty() || !self.starved.is_empty())

@@ -2,8 +2,10 @@
 
 use crate::base::user_error::UserError;
 use crate::base::{interrupt, panics};
+use seedfast_sim::__private::flood_progress;
 use std::any::Any;
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Interval at which progress is reported and the watchdog checks the workers.
@@ -17,6 +19,9 @@ pub(crate) const DIAGNOSIS_SLOWDOWN: u32 = 4;
 
 /// The most by which the load of the machine stretches a limit.
 const MOST_SLOWDOWN: f64 = 10.0;
+
+/// The most by which a flood of messages extends a limit. It is bounded because the flood may be that of another job.
+const MOST_FLOOD_EXTENSION: u32 = 20;
 
 /// Returns a limit of time, stretched by the number of threads that compete for each processor.
 pub fn stretched(limit: Duration) -> Duration {
@@ -34,7 +39,23 @@ fn slowdown(load: &str, processors: usize) -> f64 {
 
 /// Whether work has exceeded its limit, also for a machine as busy as this one.
 pub(crate) fn is_overdue(elapsed: Duration, limit: Duration) -> bool {
-    elapsed >= limit && elapsed >= stretched(limit)
+    let counted = counted_time(elapsed, since_flood_advanced());
+    counted >= limit && counted >= stretched(limit)
+}
+
+/// A flood that advances will end by itself, as a storm at the latest, so most of its time does not count.
+fn counted_time(elapsed: Duration, since_flood: Duration) -> Duration {
+    since_flood.clamp(elapsed / MOST_FLOOD_EXTENSION, elapsed)
+}
+
+fn since_flood_advanced() -> Duration {
+    static SEEN: Mutex<(u64, Option<Instant>)> = Mutex::new((0, None));
+    let mut seen = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
+    let progress = flood_progress();
+    if progress != seen.0 {
+        *seen = (progress, Some(Instant::now()));
+    }
+    seen.1.map_or(Duration::MAX, |at| at.elapsed())
 }
 
 /// The time of a wait, without suspensions of the process.
@@ -111,6 +132,13 @@ mod tests {
         let mut clock = super::WaitClock::start();
         clock.ticked -= super::SUSPENDED;
         assert_eq!(clock.tick(), super::TICK);
+    }
+
+    #[test]
+    fn a_flood_gets_more_time_while_it_advances() {
+        let seconds = std::time::Duration::from_secs;
+        let counted = [0, 30, u64::MAX].map(|since| super::counted_time(seconds(100), seconds(since)));
+        assert_eq!(counted, [5, 30, 100].map(seconds));
     }
 
     #[test]

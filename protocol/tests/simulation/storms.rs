@@ -108,3 +108,76 @@ fn a_cluster_of_processes_has_storms_unless_it_allows_them() {
     assert_eq!(run(&cluster, 0).broken.unwrap().violation.invariant, "storm");
     assert_eq!(run(&cluster.allow_storms(), 0).broken, None);
 }
+
+/// Writes all the time, so that each message waits for a sync, and a timer fires meanwhile.
+struct HoldingNode {
+    pattern: EchoPattern,
+    ticks: u64,
+    log: TypedLog<(), ()>,
+}
+
+impl TypedProcess for HoldingNode {
+    /// A key, or an acknowledgement.
+    type Message = Option<u64>;
+
+    fn start(&mut self, start: &Start, cx: &mut Context<'_, Self>) {
+        self.log.open(start, DeviceId(0), cx.out);
+    }
+
+    fn timer(&mut self, id: TimerId, cx: &mut Context<'_, Self>) {
+        self.ticks += 1;
+        self.log.append(()).unwrap();
+        let messages = match self.pattern {
+            EchoPattern::Window if self.ticks > 1 => 0,
+            EchoPattern::Window => 1_000,
+            EchoPattern::Gossip => self.ticks / 4,
+            _ => 4,
+        };
+        for key in 0..messages {
+            let message = (self.pattern == EchoPattern::Gossip).then_some(key);
+            self.log.send_when_durable(NodeId(1 - cx.node.0), &message, cx);
+        }
+        cx.set_timer(id, Duration::from_millis(5));
+    }
+
+    fn receive(&mut self, from: NodeId, key: Option<u64>, cx: &mut Context<'_, Self>) {
+        if self.log.is_ready() && (key.is_some() || self.pattern != EchoPattern::Gossip) {
+            self.log.send_when_durable(from, &None, cx);
+        }
+    }
+
+    fn input(&mut self, input: Input, cx: &mut Context<'_, Self>) {
+        if self.log.input(&input, cx.out).is_some_and(|event| event.is_recovery) {
+            self.timer(TimerId(0), cx);
+        }
+    }
+}
+
+impl TypedService for HoldingNode {
+    type Request = ();
+    type Response = ();
+
+    fn request(&mut self, (): (), _: ReplyTo, _: &mut Context<'_, Self>) {}
+}
+
+#[test]
+fn messages_that_wait_for_syncs_are_a_storm_only_if_they_multiply() {
+    use EchoPattern::{Accumulating, Gossip, Window};
+    for (pattern, sync) in
+        [(Accumulating, 5_000_000), (Window, 5_000_000), (Gossip, 5_000_000), (Gossip, 1_000_000)]
+    {
+        let protocol =
+            Protocol::new("held", 2, move |_| HoldingNode { pattern, ticks: 0, log: TypedLog::default() })
+                .sizes([2])
+                .faults(&[])
+                .faults_for(Duration::from_secs(3))
+                .edit_schedule(move |schedule, _| {
+                    schedule.network = Network::between(500_000, 2_000_000);
+                    (schedule.disk.sync_min, schedule.disk.sync_max) = (sync, 3 * sync);
+                });
+        let outcome = run(&protocol, 0);
+        let invariant = outcome.broken.map(|broken| broken.violation.invariant);
+        assert_eq!(invariant.as_deref(), (pattern == Accumulating).then_some("storm"));
+        assert_eq!(outcome.delivered < 120_000, invariant.is_some(), "{}", outcome.delivered);
+    }
+}

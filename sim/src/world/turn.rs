@@ -72,6 +72,9 @@ impl World {
     /// Delivers an input to a running process.
     #[inline(never)]
     pub(super) fn arrive(&mut self, n: usize, input: Input, carried: Carried, scene: &mut dyn Scene) {
+        if matches!(input, Input::Completed { .. }) {
+            self.cx.storms.completed(n);
+        }
         self.arrive_inlined(n, input, carried, scene);
     }
 
