@@ -347,7 +347,9 @@ fn tests() -> TaskResult {
 fn seeded_std() -> TaskResult {
     let selection = "--quiet --locked --workspace --features seedfast-protocol/seeded-std --test simulation --test protocol";
     shell::run(shell::cargo().arg("clippy").args(selection.split(' ')).args(["--", "-D", "warnings"]))?;
-    shell::run(shell::cargo().arg("test").args(selection.split(' ')).arg("seeded_std"))
+    // These few tests do not repay the optimiser.
+    let unoptimised = "--config=profile.dev.package.seedfast-protocol.opt-level=0";
+    shell::run(shell::cargo().args(["test", unoptimised]).args(selection.split(' ')).arg("seeded_std"))
 }
 
 /// Returns the name and the reason if this line of `cargo test` reports a test that is ignored or left out
