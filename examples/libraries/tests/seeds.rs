@@ -16,7 +16,7 @@ fn check(program: &str, scenario: &str, seeds: &str, expected: &[&str]) {
 #[test]
 fn noraft_breaks() {
     let program = env!("CARGO_BIN_EXE_noraft");
-    check(program, "members", "14..15", &["a change has not completed"]);
+    check(program, "members", "11..12", &["stalled for 10s without any fault"]);
     check(program, "batched", "30..31", &["self.contains(entries.prev_position)"]);
 }
 
