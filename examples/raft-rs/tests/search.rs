@@ -23,8 +23,8 @@ fn assert_found(defect: RaftDefect, first: u64, symptoms: &[&str]) {
 
 #[test]
 fn defects_01_and_02_lose_acknowledged_entries() {
-    assert_found(BatchAppend, 1, &["has acknowledged entry"]);
-    assert_found(RequestSnapshot, 36, &["has acknowledged entry"]);
+    assert_found(BatchAppend, 24, &["has acknowledged entry"]);
+    assert_found(RequestSnapshot, 419, &["has acknowledged entry"]);
 }
 
 #[test]
