@@ -16,7 +16,9 @@ fn check(program: &str, scenario: &str, seeds: &str, expected: &[&str]) {
 #[test]
 fn noraft_breaks() {
     let program = env!("CARGO_BIN_EXE_noraft");
-    check(program, "members", "11..12", &["stalled for 10s without any fault"]);
+    // The node with the longest log has stored its own removal, and does not campaign.
+    let abstains = "n3: Follower, log ends at (75, 29), voters [{NodeId(0), NodeId(1), NodeId(2)}, {}]";
+    check(program, "members", "11..12", &["stalled for 10s without any fault", abstains]);
     check(program, "batched", "30..31", &["self.contains(entries.prev_position)"]);
 }
 
