@@ -3,7 +3,9 @@
 
 use crate::judges::{Judged, Judges};
 use crate::process_spec::{ProcessObserver, ProcessSpec, SettingRanges};
+use crate::rules::triggers::draw_pace;
 use crate::rules::{FaultRole, FaultRule};
+use crate::sampler::Draws;
 use crate::sampler::generic::{FaultFamily, bound_delays};
 use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
 use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers, RunPlan, StormThreshold, named_numbers};
@@ -182,7 +184,10 @@ impl Scenario for ProcessCluster {
 
     fn plan_typed(&self, seed: u64) -> RunPlan {
         let mut plan = self.spec.plan(self.nodes, &self.settings, None, seed);
-        if !self.edits.is_empty() {
+        // An edit gets the plans for which it was written.
+        if self.edits.is_empty() {
+            draw_pace(plan.schedule_mut(), &Draws::new(self.spec.name, seed));
+        } else {
             plan.schedule_mut()
                 .edit_released(&mut |schedule| self.edits.iter().for_each(|edit| edit(schedule)));
         }

@@ -23,6 +23,8 @@ const RENEWAL: Nanos = 25_000_000;
 const MAX_CLASSES: usize = 128;
 /// A timer says nothing about the pace of a protocol unless this many fit into the time of a rule.
 const FEWEST_TIMERS: u64 = 2;
+/// A timer is short if this many fit into the time of a rule.
+const FEWEST_SHORT_TIMERS: u64 = 5;
 /// A timeout that is guessed from a tick fits at least this often into the time of a rule.
 const FEWEST_TIMEOUTS: u64 = 10;
 
@@ -146,6 +148,7 @@ pub(crate) struct ArmedRule {
     network: Network,
     disk: Disk,
     longest_timer: Nanos,
+    longest_short_timer: Option<Nanos>,
     /// The timeout to which the links and the disks were last scaled.
     scaled_to: Nanos,
     nodes: Vec<WatchedNode>,
@@ -164,6 +167,9 @@ impl ArmedRule {
         if ahead <= self.rule.lasts / FEWEST_TIMERS {
             self.longest_timer = self.longest_timer.max(ahead);
         }
+        if (1..=self.rule.lasts / FEWEST_SHORT_TIMERS).contains(&ahead) {
+            self.longest_short_timer = self.longest_short_timer.max(Some(ahead));
+        }
     }
 
     /// Estimates the time after which the protocol reacts to a failure.
@@ -172,7 +178,8 @@ impl ArmedRule {
             return timeout;
         }
         let longest_guess = self.rule.lasts / FEWEST_TIMEOUTS;
-        match self.longest_timer {
+        let preferred = self.longest_short_timer.filter(|_| self.rule.prefers_short_timers);
+        match preferred.unwrap_or(self.longest_timer) {
             0 => longest_guess,
             timer => timer.saturating_mul(self.rule.ticks.into()).min(longest_guess).max(timer),
         }

@@ -33,6 +33,8 @@ const MARGIN: Nanos = 137;
 const ENVIRONMENTS: [(FaultShape, u64); 2] = [(FaultShape::ClockDrift, 45), (FaultShape::LossyNetwork, 10)];
 /// A power loss destroys more, but only a kill lets old writes land during a recovery.
 const POWER_LOSS_PERCENT: u64 = 80;
+/// The share of the seeds whose triggers prefer short timers.
+const SHORT_TIMERS_PERCENT: u64 = 80;
 
 impl RuleSurface<'_> {
     /// Returns the nodes that the default rules may strike with a shape.
@@ -162,6 +164,15 @@ impl ScheduleDraft<'_> {
             self.schedule.faults.push(TimedFault::new(phase.start, strike));
         }
         true
+    }
+}
+
+/// Draws which timers set the pace of triggers that learn it during the run. A long timer is more often for housekeeping
+/// than a timeout, and few strikes fit into a run at its pace.
+pub(crate) fn draw_pace(schedule: &mut RunSchedule, draws: &Draws) {
+    let prefers_short_timers = draws.of("pace").percent(SHORT_TIMERS_PERCENT);
+    for rule in schedule.faults.iter_mut().filter_map(|timed| timed.fault.triggers_mut()) {
+        rule.prefers_short_timers = prefers_short_timers;
     }
 }
 

@@ -3,6 +3,7 @@
 use super::{Draw, Draws};
 use crate::rules::RuleBook;
 use crate::rules::drawing::RuleSurface;
+use crate::rules::triggers::draw_pace;
 use seedfast_sim::__private::{RunFault, RunSchedule};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -74,7 +75,9 @@ impl FaultMix<'_> {
     }
 
     fn draw(&self, draws: &Draws) -> RunSchedule {
-        RuleSurface::of_processes(self, &RuleBook::default()).schedule_of_processes(draws)
+        let mut schedule = RuleSurface::of_processes(self, &RuleBook::default()).schedule_of_processes(draws);
+        draw_pace(&mut schedule, draws);
+        schedule
     }
 
     /// Draws a schedule with client endpoints. A partition leaves each client on one of its sides, and clients still reach

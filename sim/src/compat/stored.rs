@@ -32,7 +32,14 @@ fn version_of(strike: &PlannedStrike) -> Option<u64> {
         | File { .. } => 1,
         Reset { .. } | SlowThreads { .. } => 2,
         Hold { .. } | Stall { .. } | Late { .. } => 3,
-        Triggers(rule) if rule.limits.is_empty() && rule.timeout.is_none() && !rule.is_renewed => 3,
+        Triggers(rule)
+            if rule.limits.is_empty()
+                && rule.timeout.is_none()
+                && !rule.is_renewed
+                && !rule.prefers_short_timers =>
+        {
+            3
+        }
         _ => return None,
     };
     let of_fields = if strike.is_triggered() { 3 } else { 1 + u64::from(strike.delays_heal) };

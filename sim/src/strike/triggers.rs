@@ -39,6 +39,9 @@ pub struct TriggerRule {
     /// The timeout, if the plan has chosen it. Otherwise the rule learns it from the timers of the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Nanos>,
+    /// Whether it disregards long timers as soon as it has seen a short one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub prefers_short_timers: bool,
     /// Whether its maximum number of strikes grows with the time, so that it lasts to the end of a long run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_renewed: bool,

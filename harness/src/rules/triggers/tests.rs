@@ -20,11 +20,13 @@ use seedfast_sim::{Fault, Loss, Nanos, Scenario, Target, World};
 const SEEDS: u64 = 60;
 const HEARTBEAT: Kind = Kind(1);
 const RARE: Kind = Kind(2);
+const IDLE: TimerId = TimerId(1);
 
 /// Broadcasts its time at each tick, and logs a message that took more than 50 ms. Each tenth tick is rare, and writes.
 #[derive(Default)]
 struct TimeBeacon {
     tick: Nanos,
+    has_idle_timer: bool,
     ticks: u64,
     wal: Option<Wal>,
 }
@@ -37,7 +39,11 @@ impl Process for TimeBeacon {
             Input::Start(start) => {
                 self.wal = Wal::open(&start, DeviceId(0), out).ok();
                 out.timer(TimerId(0), next_tick);
+                if self.has_idle_timer {
+                    out.timer(IDLE, Some(now.monotonic + Duration::from_secs(1)));
+                }
             }
+            Input::Timer { id: IDLE } => {}
             Input::Timer { id } => {
                 self.ticks += 1;
                 let kind = if self.ticks.is_multiple_of(10) { RARE } else { HEARTBEAT };
@@ -223,6 +229,14 @@ fn latencies_follow_the_timers() {
     };
     let longest = |tick| all_fired(&with_tick(tick)).into_iter().filter_map(latency).max().unwrap();
     assert_eq!(2 * longest(SECOND * 2 / 5), longest(SECOND * 4 / 5));
+}
+
+#[test]
+fn an_idle_timer_sets_the_pace_of_few_seeds() {
+    let node = || TimeBeacon { tick: 40 * MILLI, has_idle_timer: true, ..TimeBeacon::default() };
+    let idle = ProcessCluster::new("beacons", 3, move |_| node());
+    let (with, without) = (all_fired(&idle).len(), all_fired(&beacons()).len());
+    assert!(with < without && with * 10 > without * 7, "{with} and {without} strikes");
 }
 
 #[test]
