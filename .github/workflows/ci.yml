@@ -29,6 +29,8 @@ jobs:
       - name: Trust the checkout, which belongs to the user of the runner
         run: git config --system safe.directory "*"
       - run: rustup component add rustfmt clippy
+      # It keeps the builds of other projects' crates, also in the nested build directories of the tasks.
+      - uses: Swatinem/rust-cache@v2
       - run: .ci/run --all
   # The job above only emulates arm64, and only type-checks for macOS.
   platforms:
@@ -43,6 +45,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: Swatinem/rust-cache@v2
       - run: cargo sim run
       - run: .ci/golden target/release/seedfast
       - run: cargo build --locked -p seedfast-server

@@ -12,7 +12,7 @@ use std::process::{Child, Command};
 use std::sync::Mutex;
 use std::time::Instant;
 
-/// A step: its name and what it runs.
+/// A step: its name, which is that of its task if it has one, and what it runs.
 type CiStep = (&'static str, CiCheck);
 
 /// What a step runs, with and without `--all`.
@@ -20,56 +20,53 @@ type CiStep = (&'static str, CiCheck);
 enum CiCheck {
     /// The same in both cases.
     Always(fn() -> TaskResult),
-    /// Only with `--all`, or if its number is given.
+    /// Only with `--all`, or if it is chosen.
     Heavy(fn() -> TaskResult),
     /// `light` on the build of the tests, and with `--all` the `full` check on the release builds.
     Scaled { light: fn() -> TaskResult, full: fn() -> TaskResult },
 }
 
 /// The step that begins in idle time, because no step before it needs its results.
-const RELEASE_BUILDS: &str = "release builds";
+const RELEASE_BUILDS: &str = "release-builds";
 
-/// The steps: cheap checks first. Scripts name them by their numbers, so a new one goes last.
+/// The steps: cheap checks first. Scripts may choose them by their numbers, so a new one goes last.
 ///
 /// Without `--all` they use only the build of the tests, because a first run on two cores has 70 minutes, of which the
 /// release builds alone would take more than ten.
 const STEPS: &[CiStep] = &[
     ("format", Always(format)),
-    ("JavaScript", Always(javascript::run)),
-    ("Python", Always(crate::python::run)),
+    ("javascript", Always(javascript::run)),
+    ("python", Always(crate::python::run)),
     ("workflows", Always(crate::workflows::in_ci)),
     ("clippy", Always(clippy)),
     ("edges", Always(edges::run)),
-    ("packages and their documentation", Always(packages)),
-    ("released interfaces", Always(|| task("interface"))),
+    ("packages", Always(packages)),
+    ("interface", Always(|| task("interface"))),
     ("tests", Always(|| tests().and_then(|()| seeded_std()))),
     ("torture", Always(torture::short)),
-    ("golden hashes", Always(|| task("golden"))),
+    ("golden", Always(|| task("golden"))),
     ("campaign", Always(|| campaign(Flavour::DEBUG, 1_000))),
     ("executables", Always(crate::executables::in_ci)),
     ("book", Always(crate::book::in_ci)),
-    ("Debian unstable", Always(crate::roots::in_ci)),
-    ("Compose", Always(crate::compose::in_ci)),
+    ("roots", Always(crate::roots::in_ci)),
+    ("compose", Always(crate::compose::in_ci)),
     (RELEASE_BUILDS, Heavy(build_release)),
     ("determinism", Scaled { light: || on_test_build("determinism"), full: || task("determinism") }),
-    ("campaign of the release build", Heavy(|| campaign(Flavour::USUAL, 5_000))),
-    ("every schedule with two deviations", Heavy(|| task("explore"))),
-    ("README", Scaled { light: || readme::in_ci(Flavour::DEBUG), full: || readme::in_ci(Flavour::USUAL) }),
+    ("release-campaign", Heavy(|| campaign(Flavour::USUAL, 5_000))),
+    ("explore", Heavy(|| task("explore"))),
+    ("readme", Scaled { light: || readme::in_ci(Flavour::DEBUG), full: || readme::in_ci(Flavour::USUAL) }),
     (
         "tutorial",
         Scaled { light: || tutorial::in_ci(Flavour::DEBUG), full: || tutorial::in_ci(Flavour::USUAL) },
     ),
-    ("guest and power cuts", Heavy(guest::short)),
-    (
-        "runs against the specification",
-        Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") },
-    ),
-    ("correct services", Always(crate::correct::in_ci)),
-    ("tutorial for protocols", Always(|| task("raft-tutorial"))),
+    ("guest", Heavy(guest::short)),
+    ("traces", Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") }),
+    ("correct", Always(crate::correct::in_ci)),
+    ("raft-tutorial", Always(|| task("raft-tutorial"))),
     ("arm64", Heavy(|| task("arm64"))),
-    ("macOS", Heavy(crate::macos::run)),
-    ("tests as in a container", Heavy(crate::confined::tests)),
-    ("tests of the examples", Heavy(|| task("examples --test"))),
+    ("macos", Heavy(crate::macos::run)),
+    ("confined", Heavy(crate::confined::tests)),
+    ("examples", Heavy(|| task("examples --test"))),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.
@@ -86,11 +83,18 @@ pub(crate) fn leave_out(what_and_why: String) {
     LEFT_OUT.lock().expect("no holder of the lock panics").push(what_and_why);
 }
 
+/// Parses the name or the number of a step, and returns its number.
+pub(crate) fn step_number(word: &str) -> Result<usize, String> {
+    let names: Vec<&str> = STEPS.iter().map(|(name, _)| *name).collect();
+    let named = names.iter().position(|name| name.eq_ignore_ascii_case(word)).map(|index| index + 1);
+    named
+        .or(word.parse().ok())
+        .filter(|number| (1..=STEPS.len()).contains(number))
+        .ok_or_else(|| format!("choose a number from 1 to {}, or one of {}", STEPS.len(), names.join(", ")))
+}
+
 /// Runs the `chosen` steps, or all, until one fails. What was left out and the counts of the tests end the output.
 pub(crate) fn run(chosen: &[usize], all: bool) -> TaskResult {
-    if let Some(number) = chosen.iter().find(|number| !(1..=STEPS.len()).contains(number)) {
-        return cannot(format!("there is no step {number}; choose from 1 to {}", STEPS.len()));
-    }
     let result = steps(chosen, all);
     for what in LEFT_OUT.lock().expect("no holder of the lock panics").iter() {
         println!("left out: {what}");
@@ -107,10 +111,8 @@ fn steps(chosen: &[usize], all: bool) -> TaskResult {
         .filter(|_| chosen.is_empty())
         .map(IdleTask::start)
         .collect::<TaskResult<_>>()?;
-    let mut builds = match STEPS.iter().position(|(name, _)| *name == RELEASE_BUILDS) {
-        Some(index) if all && chosen.is_empty() => Some(IdleTask::start(&format!("ci {}", index + 1))?),
-        _ => None,
-    };
+    let mut builds =
+        (all && chosen.is_empty()).then(|| IdleTask::start(&format!("ci {RELEASE_BUILDS}"))).transpose()?;
     for (number, (name, check)) in
         (1..).zip(STEPS).filter(|(number, _)| chosen.is_empty() || chosen.contains(number))
     {
@@ -373,6 +375,14 @@ fn results(line: &str) -> [u64; 3] {
 
 #[cfg(test)]
 mod tests_of_results {
+    #[test]
+    fn a_step_is_chosen_by_its_name_or_its_released_number() {
+        assert_eq!(["readme", "README", "21"].map(|word| super::step_number(word).unwrap()), [21; 3]);
+        for word in ["0", "99", "read"] {
+            assert!(super::step_number(word).unwrap_err().contains("format, javascript"));
+        }
+    }
+
     #[test]
     fn the_summary_line_of_cargo_test_is_parsed() {
         let line = "ok. 12 passed; 1 failed; 2 ignored; 0 measured; 0 filtered out; finished in 0.03s";
