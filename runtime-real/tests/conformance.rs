@@ -4,7 +4,9 @@ mod common;
 
 use common::free_addresses;
 use seedfast_conformance::host::LEAST_CAPACITY;
-use seedfast_conformance::{Case, CaseResult, Host, Participant, RoleKind, Site, device_cases, run_all};
+use seedfast_conformance::{
+    Case, CaseResult, Host, Participant, RoleKind, Site, cases, device_cases, run_all,
+};
 use seedfast_core::id::{ClusterId, NodeId};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::time::Duration;
@@ -134,14 +136,12 @@ impl Host for Loopback {
 }
 
 fn conform(name: &'static str, options: Options, prefix: &'static str) {
-    conform_on(Loopback { options, prefix, host: LOOPBACK.into(), name });
-}
-
-fn conform_on(mut host: Loopback) {
-    let verdicts = run_all(&mut host);
-    assert!(verdicts.len() > 10, "the suite has too few cases");
-    let failed: Vec<_> = verdicts.iter().filter(|(_, verdict)| verdict.is_err()).collect();
-    assert!(failed.is_empty(), "{} of {} cases failed: {failed:#?}", failed.len(), verdicts.len());
+    let cases = cases();
+    assert!(cases.len() > 10, "the suite has too few cases");
+    seedfast_testkit::overlap::each(cases.iter(), |case| {
+        let mut host = Loopback { options: options.clone(), prefix, host: LOOPBACK.into(), name };
+        assert_eq!(host.run(case), Ok(()), "{}", case.name);
+    });
 }
 
 #[test]
@@ -184,7 +184,10 @@ fn every_case_holds_over_rdma() {
     let address = std::env::var("SEEDFAST_RDMA_ADDRESS").expect("it names the IP address of an RDMA device");
     // The buffers of TCP are not used, and an emulated processor takes long to prepare them for each case.
     let options = Options::new().receive_buffers(1).blocks(4);
-    conform_on(Loopback { options, prefix: "", host: format!("rdma:{address}"), name: "rdma" });
+    let verdicts =
+        run_all(&mut Loopback { options, prefix: "", host: format!("rdma:{address}"), name: "rdma" });
+    let failed: Vec<_> = verdicts.iter().filter(|(_, verdict)| verdict.is_err()).collect();
+    assert!(failed.is_empty(), "{} of {} cases failed: {failed:#?}", failed.len(), verdicts.len());
 }
 
 #[test]

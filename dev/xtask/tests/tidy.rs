@@ -50,6 +50,9 @@ fn rust() -> Vec<(String, String)> {
 
 /// Returns a line without its comment and without the contents of its string literals.
 fn code(line: &str) -> String {
+    if !line.contains('"') && !line.contains('/') {
+        return line.to_owned();
+    }
     let (mut code, mut quoted, mut escaped) = (String::new(), false, false);
     let mut characters = line.chars().peekable();
     while let Some(c) = characters.next() {
@@ -179,7 +182,8 @@ fn the_manual_and_the_help_use_the_words_of_the_field() {
 fn no_file_is_marked_as_unfinished() {
     let macros = ["todo", "unimplemented", "dbg"];
     let calls = |_: &str, code: &str| {
-        macros.iter().any(|name| words(code).any(|word| word == *name) && code.contains(&format!("{name}!")))
+        code.contains('!')
+            && words(code).any(|word| macros.contains(&word) && code.contains(&format!("{word}!")))
     };
     none(lines(rust(), calls), "unfinished");
     // The marks are concatenated, so that this file does not contain them.
@@ -469,4 +473,27 @@ fn the_rules_detect_violations() {
     assert_eq!(["use crate::low::{A, B};", "super::f(crate::a::middle::A)"].map(is_wrong), [false; 2]);
     let wrong = ["use crate::a::high;", "f(super::super::A)", "use crate::{A, low};", "crate::lower::f()"];
     assert_eq!(wrong.map(is_wrong), [true; 4]);
+}
+
+#[test]
+fn no_library_has_tests_that_its_manifest_turns_off() {
+    let sources = rust();
+    let has_doctest = |text: &str| {
+        let comments = text.lines().map(str::trim_start).filter(|line| line.starts_with("//"));
+        let fences = comments.filter_map(|line| Some(line.split_once(" ```")?.1));
+        fences.step_by(2).any(|kind| ["", "rust", "no_run", "should_panic", "compile_fail"].contains(&kind))
+    };
+    let mut found = Vec::new();
+    for (manifest, text) in files(|name| name.ends_with("/Cargo.toml") && !name.contains("template")) {
+        let table: toml::Table = text.parse().expect("cargo reads it");
+        let is_off = |key: &str| table.get("lib").and_then(|lib| lib.get(key)?.as_bool()) == Some(false);
+        let folder = manifest.replace("Cargo.toml", "src/");
+        for (name, text) in sources.iter().filter(|(name, _)| name.starts_with(&folder)) {
+            let has_test = || text.lines().any(|line| line.trim() == "#[test]");
+            if (is_off("test") && has_test()) || (is_off("doctest") && has_doctest(text)) {
+                found.push(name.clone());
+            }
+        }
+    }
+    none(found, "these tests never run: remove `test = false` or `doctest = false` from the manifest");
 }

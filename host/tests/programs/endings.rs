@@ -66,7 +66,9 @@ fn store(kind: &str, behaviour: StoreBehaviour) {
             _ => !matches!(f, "setup" | "read" | "poll"),
         };
         if f != "setup" {
-            past.push_back((Instant::now(), lists.clone()));
+            if behaviour == LaggingReplica {
+                past.push_back((Instant::now(), lists.clone()));
+            }
             operations += 1;
         }
         if !is_late {

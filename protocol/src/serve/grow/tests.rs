@@ -99,7 +99,8 @@ impl GrowingNode {
     fn interrupt(&self, size: u64, steps: usize) {
         let mut growth = DeviceGrowth::begin(self.data(), self.identity(), size).unwrap();
         DeviceGrowth::STEPS[..steps].iter().for_each(|step| step(&mut growth).unwrap());
-        assert!(LockedJournal::open(&growth.journal, true).is_err(), "a node could start");
+        let lock = File::open(&growth.journal).unwrap().try_lock();
+        assert!(matches!(lock, Err(TryLockError::WouldBlock)), "a node could start");
     }
 
     fn files(&self) -> BTreeMap<PathBuf, Vec<u8>> {

@@ -3,7 +3,9 @@
 use crate::common::{Cluster, Node, ask, command, contents, free_ports, new_node, wait_until};
 use seedfast_core::client::{Response, Status};
 use seedfast_kv::resp::answer::{RespValue, take};
+use seedfast_server::access::RespConnection;
 use seedfast_testkit::fixtures::{Fixture, releases};
+use seedfast_testkit::overlap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::{fs, path::Path};
@@ -28,13 +30,12 @@ pub(super) fn unpack(case: &Fixture) -> Cluster {
 }
 
 /// Returns the reply of the leader.
-fn exchange(cluster: &Cluster, leader: &mut usize, request: &[Vec<u8>]) -> RespValue {
+fn exchange(cluster: &Cluster, leader: &mut RespConnection, request: &[Vec<u8>]) -> RespValue {
     loop {
-        let mut connection = cluster.connect(*leader).expect("it runs");
-        connection.send(request).expect("it runs");
-        match connection.receive().expect("it replies") {
+        leader.send(request).expect("it runs");
+        match leader.receive().expect("it replies") {
             RespValue::Error(text) if crate::common::is_elsewhere(&format!("-{text}")) => {
-                *leader = cluster.leader()
+                *leader = cluster.connect(cluster.leader()).expect("it runs")
             }
             reply => return reply,
         }
@@ -43,7 +44,6 @@ fn exchange(cluster: &Cluster, leader: &mut usize, request: &[Vec<u8>]) -> RespV
 
 /// Asserts that the cluster gives every reply that the release gave, and repeats the commands of its sessions.
 fn compare(cluster: &Cluster, case: &Fixture) {
-    let mut leader = cluster.leader();
     for (request, stored) in case.exchanges("sessions") {
         let stored = Response::decode(&stored).expect("a response");
         wait_until("the session", || {
@@ -62,6 +62,7 @@ fn compare(cluster: &Cluster, case: &Fixture) {
             is_final
         });
     }
+    let mut leader = cluster.connect(cluster.leader()).expect("it runs");
     // The number of keys comes first. It is complete only when every group has its leader.
     for (request, mut stored) in case.exchanges("keys").into_iter().rev() {
         let (reply, name) = (exchange(cluster, &mut leader, &request), request.join(&b' '));
@@ -103,7 +104,7 @@ pub(super) fn found(backups: &[String], more: &str) -> Cluster {
 
 #[test]
 fn directories_are_verified_unchanged_and_served_with_every_key_before_and_after_a_snapshot() {
-    for case in cases() {
+    overlap::each(cases(), |case| {
         let mut cluster = unpack(&case);
         let before = contents(&cluster.directory.0);
         for path in cluster.nodes.iter().map(|node| &node.data).chain(&backups(&cluster)) {
@@ -126,22 +127,22 @@ fn directories_are_verified_unchanged_and_served_with_every_key_before_and_after
         compare(&cluster, &case);
         cluster.succeed(&["upgrade"]);
         compare(&cluster, &case);
-    }
+    });
 }
 
 #[test]
 fn backups_are_restored_with_every_key_into_the_same_size_and_a_larger_one() {
-    for case in cases() {
+    overlap::each(cases(), |case| {
         let old = unpack(&case);
         for size in ["", "--size 20MiB"] {
             compare(&found(&backups(&old), size), &case);
         }
-    }
+    });
 }
 
 #[test]
 fn a_cluster_of_every_release_takes_new_members_and_is_backed_up_and_restored() {
-    for case in releases().iter().map(|release| release.part("three")) {
+    overlap::each(releases().iter().map(|release| release.part("three")), |case| {
         let mut cluster = unpack(&case);
         cluster.serve_all();
         cluster.succeed(&["upgrade"]);
@@ -175,7 +176,7 @@ fn a_cluster_of_every_release_takes_new_members_and_is_backed_up_and_restored() 
         compare(&cluster, &case);
         converge(&cluster);
         compare(&found(&saved, ""), &case);
-    }
+    });
 }
 
 #[test]
