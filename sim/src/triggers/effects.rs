@@ -97,7 +97,12 @@ impl ArmedRule {
     /// Returns the strikes that scale links and disks to the timeout, when that becomes known and whenever it has doubled.
     /// On fast ones, each step of a protocol is over before any other event can interfere.
     pub(crate) fn conditions(&mut self, now: Nanos) -> Vec<PlannedStrike> {
-        let awaits_timer = self.longest_timer == 0 && now < self.start + self.timeout();
+        // A node may set its short timers only once it has read its disk, and a scale is never lowered.
+        let lacks_timer = match self.rule.prefers_short_timers {
+            true => self.longest_short_timer.is_none(),
+            false => self.longest_timer == 0,
+        };
+        let awaits_timer = lacks_timer && now < self.start + self.timeout();
         if awaits_timer || self.timeout() <= 2 * self.scaled_to {
             return Vec::new();
         }
