@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 /// The time for which a request waits for an obstacle to go.
 const PATIENCE: Duration = Duration::from_millis(1000);
+/// The last part of that time, in which a leader may pass a request on to a successor.
+const HANDOVER_TIME: Duration = Duration::from_millis(500);
 const MAX_TASKS: usize = 64;
 
 /// Why the leader has declined a request of an administrator. Nothing was changed.
@@ -43,6 +45,13 @@ pub(crate) struct AdminTask {
     last_index: u64,
     deadline: Instant,
     pub(crate) stage: AdminStage,
+}
+
+impl AdminTask {
+    /// Whether only the time for a handover is left.
+    pub(crate) fn is_late(&self, cx: &Cx) -> bool {
+        cx.now.monotonic + HANDOVER_TIME > self.deadline
+    }
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -162,6 +171,7 @@ impl Raft {
         }
         match task.goal {
             AdminGoal::Member(node) => leader.add_node(node, task, state, cx),
+            AdminGoal::NoMember(node) if node == cx.node => leader.remove_self(task, state, cx),
             AdminGoal::NoMember(node) => leader.change_members(cx.nodes.without(node), task, cx),
             AdminGoal::Leader(node) => leader.hand_over(node, task, state, cx),
         }

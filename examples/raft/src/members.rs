@@ -61,6 +61,16 @@ impl RaftLeader {
         }
     }
 
+    /// If too few members respond, the leader's own links may be the cause. It then leaves the decision to a successor.
+    pub(crate) fn remove_self(&self, task: &AdminTask, state: &RaftState, cx: &Cx) -> AdminStep {
+        let others = cx.nodes.without(cx.node);
+        let successor = others.iter().find(|node| self.is_current(*node, task));
+        match (self.change_members(others, task, cx), successor) {
+            (AdminStep::Wait(_), Some(node)) if task.is_late(cx) => self.hand_over(node, task, state, cx),
+            (step, _) => step,
+        }
+    }
+
     pub(crate) fn change_members(&self, members: PeerSet, task: &AdminTask, cx: &Cx) -> AdminStep {
         if members == cx.nodes {
             AdminStep::Respond(Done)
