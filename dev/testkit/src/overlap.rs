@@ -9,6 +9,10 @@ const THREADS: usize = 3;
 ///
 /// # Panics
 /// If any call panics.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the cases use the real machine, and no seed sees their threads"
+)]
 pub fn each<T>(cases: impl Iterator<Item = T> + Send, check: impl Fn(T) + Sync) {
     let cases = Mutex::new(cases);
     let next = || cases.lock().expect("the iterator does not panic").next();

@@ -26,6 +26,7 @@ const IDLE: TimerId = TimerId(1);
 #[derive(Default)]
 struct TimeBeacon {
     tick: Nanos,
+    /// If so, it sets that timer at its start, and ticks only once it has read its disk.
     has_idle_timer: bool,
     ticks: u64,
     wal: Option<Wal>,
@@ -38,9 +39,9 @@ impl Process for TimeBeacon {
         match input {
             Input::Start(start) => {
                 self.wal = Wal::open(&start, DeviceId(0), out).ok();
-                out.timer(TimerId(0), next_tick);
-                if self.has_idle_timer {
-                    out.timer(IDLE, Some(now.monotonic + Duration::from_secs(1)));
+                match self.has_idle_timer {
+                    true => out.timer(IDLE, Some(now.monotonic + Duration::from_secs(1))),
+                    false => out.timer(TimerId(0), next_tick),
                 }
             }
             Input::Timer { id: IDLE } => {}
@@ -71,6 +72,9 @@ impl Process for TimeBeacon {
                 }
             }
             Input::Completed { op, result } => {
+                if self.has_idle_timer && self.ticks == 0 {
+                    out.timer(TimerId(0), next_tick);
+                }
                 _ = self.wal.as_mut().map(|wal| wal.completed(op, &result, out))
             }
             _ => {}
@@ -235,8 +239,11 @@ fn latencies_follow_the_timers() {
 fn an_idle_timer_sets_the_pace_of_few_seeds() {
     let node = || TimeBeacon { tick: 40 * MILLI, has_idle_timer: true, ..TimeBeacon::default() };
     let idle = ProcessCluster::new("beacons", 3, move |_| node());
-    let (with, without) = (all_fired(&idle).len(), all_fired(&beacons()).len());
-    assert!(with < without && with * 10 > without * 7, "{with} and {without} strikes");
+    let is_slow = |timed: &&TimedFault| matches!(timed.fault.plain(), Some(Fault::Degrade { network, .. }) if network.latency_max > 9 * MILLI);
+    let (with, without) = (all_fired(&idle), all_fired(&beacons()));
+    assert!(with.len() * 10 > without.len() * 7, "{} and {} strikes", with.len(), without.len());
+    // At the pace of the idle timer, every seed would have such links.
+    assert!(with.iter().filter(is_slow).count() * 4 < plans_with_triggers(&idle).len() * 3);
 }
 
 #[test]
