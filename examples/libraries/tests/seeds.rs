@@ -44,7 +44,14 @@ fn smoltcp_stalls_and_kcp_holds() {
 }
 
 #[test]
-fn plumtree_and_raft_consensus_hold() {
+fn plumtree_holds() {
     check(env!("CARGO_BIN_EXE_plumtree"), "plumtree", "0..10", &["HELD"]);
-    check(env!("CARGO_BIN_EXE_raft-consensus"), "raft-consensus", "0..10", &["HELD"]);
+}
+
+#[test]
+fn raft_consensus_breaks() {
+    let program = env!("CARGO_BIN_EXE_raft-consensus");
+    check(program, "raft-consensus", "354..355", &["applies Put(0, 2) at index 1"]);
+    check(program, "raft-consensus", "713..714", &["applies Get(33) at index 582"]);
+    check(program, "raft-consensus", "723..724", &["stalled", "InconsistentLog"]);
 }

@@ -2,5 +2,6 @@
 
 mod documents;
 mod noraft;
+mod raft_consensus;
 mod smoltcp;
 mod viewstamped;
