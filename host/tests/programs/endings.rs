@@ -66,9 +66,7 @@ fn store(kind: &str, behaviour: StoreBehaviour) {
             _ => !matches!(f, "setup" | "read" | "poll"),
         };
         if f != "setup" {
-            if behaviour == LaggingReplica {
-                past.push_back((Instant::now(), lists.clone()));
-            }
+            past.push_back((Instant::now(), lists.clone()));
             operations += 1;
         }
         if !is_late {
