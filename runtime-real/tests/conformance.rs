@@ -186,6 +186,7 @@ fn every_case_holds_over_rdma() {
     let options = Options::new().receive_buffers(1).blocks(4);
     let verdicts =
         run_all(&mut Loopback { options, prefix: "", host: format!("rdma:{address}"), name: "rdma" });
+    assert!(verdicts.len() > 10, "the suite has too few cases");
     let failed: Vec<_> = verdicts.iter().filter(|(_, verdict)| verdict.is_err()).collect();
     assert!(failed.is_empty(), "{} of {} cases failed: {failed:#?}", failed.len(), verdicts.len());
 }
