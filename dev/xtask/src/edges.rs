@@ -1,5 +1,35 @@
 //! Checks the dependencies between the workspace's crates, and those of the core, with `cargo metadata` and `cargo
 //! tree`.
+//!
+//! # Crates that are left out
+//!
+//! `docs/internals/dependencies.md` lists the crates in use. Read these reasons before you add one.
+//!
+//! | crate | why |
+//! |---|---|
+//! | `rand` | its sampling may change between versions |
+//! | `bytes` | our buffers stay on one thread and need no atomic counts |
+//! | `bincode`, `postcard` for frames | these formats are specified byte by byte |
+//! | `prometheus`, `hyper` | one thread counts in cells and serves a few paths |
+//! | `futures`, `async-task` | the seed has to choose what is polled first |
+//! | `signal-hook`, `ctrlc` | simulated programs would inherit their handlers and statics |
+//! | `rdma-sys`, `sideway`, `ibverbs` | they need clang, and we load the library at run time |
+//! | `tokio-uring`, `glommio`, `monoio` | they do not fit a sans-IO loop |
+//! | CRC, SipHash, `xxhash-rust` | `twox-hash` suits both short frames and whole traces, and selects AVX2 at run time |
+//! | `loona-hpack` | it needs the macros of `tracing` |
+//! | `httlib-hpack` | it indexes beyond a truncated block |
+//! | `zerodds-hpack` | it refuses the binary metadata of gRPC |
+//! | `object`, `goblin`, `insta`, `quick-xml` | they are larger than the crates that we use |
+//! | `slab` | a slot needs a generation, so that a late completion matches no later operation |
+//! | `socket2` in the runtimes, `hickory-resolver`, `async-trait`, `rayon` | the standard library nearly suffices |
+//! | `log`, `slog` for the servers' log | the first has no fields for JSON, and the second is little maintained |
+//! | `resp-rs` | its limits are constants |
+//! | `memmap2` | it lacks `MAP_SYNC`, which DAX needs |
+//! | `rustix` | the model of Linux would have to trap its inline calls |
+//! | `redis-protocol` in the server | its decoder bounds neither recursion nor lengths |
+//!
+//! Of io_uring's features, `SEND_ZC` is left out because it pays only from about 16 KiB, and `SQPOLL`
+//! because it takes a core.
 
 use crate::{TaskResult, failed, shell};
 use serde_json::Value;
