@@ -43,15 +43,16 @@ pub struct FaultBudget {
     /// Whether damage counts against the members. The world bounds it only by the number of all nodes, and no wipe at all.
     bounds_damage: bool,
     claims: FaultClaims,
+    lasting: Vec<(NodeId, Impairment)>,
     /// The numbers of the faults that took nodes out of service, and of those that were not allowed to.
     admitted: u64,
     withheld: u64,
 }
 
 impl FaultClaims {
-    /// Adds a fault, and collects the nodes that it takes out of service and the kinds of its impairments.
-    fn add(&mut self, fault: &RunFault, nodes: &mut PeerSet, kinds: &mut Vec<LastingFault>) {
-        // A protocol has no node in focus, for which the world takes the first.
+    /// Adds a fault, and collects the nodes that it takes out of service and its impairments.
+    fn add(&mut self, fault: &RunFault, nodes: &mut PeerSet, lasting: &mut Vec<(NodeId, Impairment)>) {
+        // A scene that has a node in focus names it. Otherwise the world takes the first.
         let node = NodeId(if let Some(Target::Node(node)) = fault.target() { node } else { 0 });
         let claim = |set: &mut PeerSet| *set = set.with(node);
         match fault {
@@ -59,7 +60,7 @@ impl FaultClaims {
                 claim(&mut self.lost)
             }
             RunFault::Strike(strike) if strike.effect.is_group() => {
-                return strike.effect.parts().iter().for_each(|part| self.add(part, nodes, kinds));
+                return strike.effect.parts().iter().for_each(|part| self.add(part, nodes, lasting));
             }
             RunFault::Deviation { deviation: Deviation::Crash { .. }, .. } => claim(&mut self.crashing),
             RunFault::Plain(fault) => match *fault {
@@ -77,7 +78,7 @@ impl FaultClaims {
                 Fault::Impair { how, lasts: None, .. } => {
                     claim(&mut self.broken);
                     self.impaired.add(node, how);
-                    kinds.push(LastingFault::of(how));
+                    lasting.push((node, how));
                 }
                 _ => return,
             },
@@ -110,6 +111,7 @@ impl FaultBudget {
             groups,
             bounds_damage,
             claims: FaultClaims::default(),
+            lasting: Vec::new(),
             admitted: 0,
             withheld: 0,
         }
@@ -122,16 +124,18 @@ impl FaultBudget {
         down: &dyn Fn() -> PeerSet,
         members: PossibleMembers<'_>,
     ) -> bool {
-        let (mut claims, mut nodes, mut kinds) = (self.claims, PeerSet::EMPTY, Vec::new());
-        claims.add(fault, &mut nodes, &mut kinds);
+        let (mut claims, mut nodes, mut lasting) = (self.claims, PeerSet::EMPTY, Vec::new());
+        claims.add(fault, &mut nodes, &mut lasting);
         if nodes.is_empty() {
             return true;
         }
 
-        let is_declared = |kind| self.assumptions.lasting.as_ref().is_none_or(|(_, all)| all.contains(kind));
-        let is_admitted = kinds.iter().all(is_declared) && self.covers(&claims, down().or(nodes), members);
+        let is_declared = |kind| self.assumptions.lasting.as_ref().is_none_or(|(_, all)| all.contains(&kind));
+        let is_admitted = lasting.iter().map(|(_, how)| LastingFault::of(*how)).all(is_declared)
+            && self.covers(&claims, down().or(nodes), members);
         if is_admitted {
             self.claims = claims;
+            self.lasting.append(&mut lasting);
             self.admitted += 1;
         } else {
             self.withheld += 1;
@@ -191,6 +195,12 @@ impl FaultBudget {
     /// Returns the nodes that judges excuse. Without a declaration there are none, whatever an edit of the plan has added.
     pub fn impaired(&self) -> ImpairedNodes {
         if self.assumptions.lasting.is_some() { self.claims.impaired } else { ImpairedNodes::default() }
+    }
+
+    /// Describes the lasting faults for which judges excuse nodes, as in `n2 cannot send and n3 is down`.
+    pub fn describe_lasting(&self) -> Option<String> {
+        let clauses = self.lasting.iter().map(|(node, how)| format!("{node} {how}"));
+        (!self.impaired().all.is_empty()).then(|| Vec::from_iter(clauses).join(" and "))
     }
 
     /// Reports how much of the assumptions the run has used.

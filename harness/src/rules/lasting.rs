@@ -31,8 +31,14 @@ pub fn draw_impairment(draw: &mut Draw, nodes: u8) -> Impairment {
 }
 
 impl ScheduleDraft<'_> {
-    /// Impairs nodes in the last phase, as far as the protocol tolerates it.
-    pub(super) fn add_lasting_faults(&mut self, search: &ProtocolSearch<'_>, draw: &mut Draw) {
+    /// Impairs nodes in the last phase, as far as the protocol tolerates it. If `prefers_focus`, it impairs only the
+    /// node in focus, where the fault permits that.
+    pub(super) fn add_lasting_faults(
+        &mut self,
+        search: &ProtocolSearch<'_>,
+        prefers_focus: bool,
+        draw: &mut Draw,
+    ) {
         let (assumptions, surface) = (search.assumptions, self.surface);
         let Some(((_, kinds), phase)) = assumptions.lasting.as_ref().zip(self.phases.last()) else { return };
         let mut impaired = PeerSet::EMPTY;
@@ -53,6 +59,14 @@ impl ScheduleDraft<'_> {
             let is_tolerated = kinds.contains(&kind) && assumptions.allows_impaired(more, search.groups);
             if more == impaired || !is_tolerated || !is_exposed(node) || !has_link {
                 continue;
+            }
+            // Any node may be in focus, even the other end of the link.
+            let suits_every_node =
+                kind != LastingFault::PartialPartition && (0..surface.mix.nodes).all(is_exposed);
+            if prefers_focus && suits_every_node && impaired.is_empty() {
+                // Any later fault could depose the leader, which the protocol should have to do itself.
+                let fault = Fault::Impair { target: Target::Focus, how, lasts: None };
+                return self.schedule.faults.push(TimedFault::new(phase.end - 1, fault));
             }
             impaired = more;
             // A late one meets the states that the other faults have left, and does not suppress those faults.

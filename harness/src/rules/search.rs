@@ -24,6 +24,8 @@ const LINKS_PERCENT: u64 = 8;
 const LEASE_RESTARTS_PERCENT: u64 = 40;
 /// The share of the seeds that end steadily which have a lasting fault.
 const LASTING_PERCENT: u64 = 85;
+/// The share of those that aim it at the node in focus, which is usually the leader.
+const AIMED_PERCENT: u64 = 50;
 
 /// A kind of seed for which the faults and the clients work together.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -84,7 +86,7 @@ impl RuleSurface<'_> {
             draft.schedule.network = Network::lan();
             draft.schedule.disk = environment::calm_disk();
             if let Some(draw) = &mut chosen("lasting faults", LASTING_PERCENT) {
-                draft.add_lasting_faults(search, draw);
+                draft.add_lasting_faults(search, draws.of("aimed impairment").percent(AIMED_PERCENT), draw);
             }
         }
         if let Some(draw) = &mut chosen("duplicates", DUPLICATES_PERCENT) {

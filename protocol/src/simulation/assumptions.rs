@@ -111,15 +111,20 @@ impl<S> Protocol<S> {
         if self.simulation.assumptions.lasting.is_none() {
             return lost;
         }
-        let nodes = schedule.faults.iter().filter_map(|timed| match *timed.fault.plain()? {
+        let targets = schedule.faults.iter().filter_map(|timed| match *timed.fault.plain()? {
             Fault::Impair {
-                target: Target::Node(node),
+                target,
                 how: Impairment::Down | Impairment::CannotSend | Impairment::DevicesHang,
                 lasts: None,
-            } if node < schedule.nodes => Some(NodeId(node)),
+            } => Some(target),
             _ => None,
         });
-        lost.or(nodes.collect())
+        targets.fold(lost, |nodes, target| match target {
+            Target::Node(node) if node < schedule.nodes => nodes.with(NodeId(node)),
+            Target::Node(_) => nodes,
+            // Only the run shows which node that is.
+            Target::Focus => PeerSet::first(schedule.nodes.into()),
+        })
     }
 
     /// Checks the size of a plan. It checks all declared sizes too, so that the first seed reports a mistake in any.

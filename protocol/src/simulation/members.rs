@@ -74,9 +74,47 @@ impl DecidedMembers {
         before.last().map_or(reported, |(version, _)| *version)
     }
 
+    /// Describes the newest members that each node has reported, with a line for each version. It is empty without a change.
+    pub(super) fn describe(&self) -> String {
+        if self.changes() == 0 {
+            return String::new();
+        }
+        let lines = self.versions.iter().rev().filter_map(|(version, members)| {
+            let nodes: PeerSet =
+                self.ever.iter().filter(|node| self.reported[usize::from(node.0)] == *version).collect();
+            (!nodes.is_empty()).then(|| {
+                format!(
+                    "\naccording to {}, the members are {} (version {version})",
+                    listed(nodes),
+                    listed(*members)
+                )
+            })
+        });
+        lines.collect()
+    }
+
     /// Returns how often the members have changed.
     pub(super) fn changes(&self) -> u64 {
         self.versions.values().zip(self.versions.values().skip(1)).filter(|(old, new)| old != new).count()
             as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_shows_the_nodes_that_have_missed_a_change() {
+        let mut decided = DecidedMembers::new(PeerSet::first(2), 4, true);
+        assert_eq!(decided.describe(), "");
+        for node in [0, 2] {
+            decided.report(NodeId(node), 7, PeerSet::first(3)).unwrap();
+        }
+        assert_eq!(
+            decided.describe(),
+            "\naccording to [n0, n2], the members are [n0, n1, n2] (version 7)\
+             \naccording to [n1], the members are [n0, n1] (version 0)"
+        );
     }
 }

@@ -7,6 +7,7 @@ mod costs;
 mod directed;
 mod export;
 mod failover;
+mod focus;
 mod full_stack;
 pub(crate) mod host;
 mod judges;

@@ -88,6 +88,8 @@ pub(super) struct NodeSlot {
     /// The process of the latest incarnation.
     pub(super) process: RefCell<Option<Box<dyn InspectableProcess>>>,
     pub(super) record: RefCell<NodeRecord>,
+    /// The number of its messages, in which older ones weigh less.
+    pub(super) recently_sent: Cell<usize>,
 }
 
 /// The nodes of a run, and the judges of their state.
@@ -131,7 +133,12 @@ impl RunningNodes {
                 lost_incarnations: 0,
                 book: None,
             };
-            NodeSlot { phase: NodePhase::Down.into(), process: None.into(), record: record.into() }
+            NodeSlot {
+                phase: NodePhase::Down.into(),
+                process: None.into(),
+                record: record.into(),
+                recently_sent: 0.into(),
+            }
         };
         RunningNodes {
             slots: decided.all_nodes().iter().map(slot).collect(),

@@ -274,6 +274,7 @@ impl<S> Protocol<S> {
             budget: FaultBudget::new(spec.assumptions.clone(), self.node_groups(all), operated.is_some()),
             operated,
             recovering: spec.recovering.clone(),
+            tolerates_lasting_faults: spec.assumptions.lasting.is_some(),
             untested: spec.assumptions.untested(
                 self.definition.groups.len() == 1,
                 self.operator_changes_members() && !self.definition.recovers_lost_data,

@@ -3,6 +3,7 @@
 use super::assumptions::RecoveringNodes;
 use super::clients::SimulatedClients;
 use super::costs::CostJudge;
+use super::focus;
 use super::full_stack::{ClientLinks, StackNode};
 use super::messaging::change_link_timeout;
 use super::nodes::{RunningNodes, TYPED_EVENT};
@@ -42,6 +43,7 @@ pub(super) struct ProtocolScene {
     /// The connections of each client, in the full stack.
     pub(super) links: Vec<ClientLinks>,
     pub(super) budget: FaultBudget,
+    pub(super) tolerates_lasting_faults: bool,
     /// `None` in a run with fixed members, no operator and no lost disks.
     pub(super) operated: Option<OperatedCluster>,
     pub(super) recovering: Vec<RecoveringNodes>,
@@ -92,8 +94,9 @@ impl ProtocolScene {
         self.healed.filter(|_| !self.running.is_cut_short())?;
         let recovery = std::time::Duration::from_nanos(self.recovery);
         let impaired: Vec<String> = self.running.impaired.get().iter().map(|node| node.to_string()).collect();
+        let causes = self.budget.describe_lasting().map(|causes| format!(" ({causes})")).unwrap_or_default();
         let lasting =
-            (!impaired.is_empty()).then(|| format!("with only {} impaired", impaired.join(" and ")));
+            (!impaired.is_empty()).then(|| format!("with only {} impaired{causes}", impaired.join(" and ")));
         let faults = lasting.as_deref().unwrap_or("without any fault");
         if let Some(failure) =
             self.operated.as_ref().and_then(|cluster| cluster.outstanding(recovery, faults))
@@ -141,7 +144,7 @@ impl ProtocolScene {
     /// Records a failure with the state of the nodes. That is no part of the trace, so a user can add to it.
     fn fail(&mut self, failure: Option<FailureRecord>) -> Result<(), Violation> {
         if let Some(failure) = failure.filter(|_| self.failures.is_empty()) {
-            let mut remark = self.running.state().describe();
+            let mut remark = self.running.state().describe() + &self.running.decided.borrow().describe();
             if let Some((from, to)) = self.running.inner.borrow().overflow {
                 remark += &format!(
                     "\nthe queue from {from} to {to} was full and has dropped messages: see `cx.room_towards`"
@@ -283,7 +286,13 @@ impl Scene for ProtocolScene {
         self.observer.strikes.ended(node);
     }
 
+    fn focus(&self) -> Option<NodeId> {
+        // The edits of a program that was written before `tolerates` existed expect the first node.
+        self.running.busiest_member().filter(|_| self.tolerates_lasting_faults)
+    }
+
     fn tolerates(&mut self, fault: &RunFault) -> bool {
+        let fault = &focus::resolved(fault, self.focus());
         let is_fault =
             !matches!(fault.effect(), Some(StrikeEffect::Operator(_) | StrikeEffect::Quiet { .. }));
         if is_fault && self.healed.is_none() {

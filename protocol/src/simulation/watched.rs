@@ -109,7 +109,10 @@ impl Process for WatchedProcess {
         record.damage_filter.after_turn(outputs);
         for output in outputs {
             match output {
-                Output::Send { frame, .. } => self.measure(SizedItem::Message, frame.len(), self.frame_limit),
+                Output::Send { to, frame, .. } => {
+                    self.nodes.count_sent(self.node, *to);
+                    self.measure(SizedItem::Message, frame.len(), self.frame_limit)
+                }
                 Output::Respond { bytes, .. } => {
                     self.measure(SizedItem::Response, bytes.len(), MAX_RESPONSE);
                     if arrivals.keeps_responses.get() {

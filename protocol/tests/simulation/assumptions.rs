@@ -60,11 +60,14 @@ fn impossible_sizes_are_errors_of_usage() {
 fn lasting_faults_have_the_declared_kinds_and_leave_out_spared_nodes() {
     let all = impairments(&correct().tolerates(NodeLimit::Minority, LastingFault::ALL));
     assert!(all.iter().any(|(_, how)| matches!(how, Impairment::CutOffFrom(_))));
+    assert!(all.contains(&(Target::Focus, Impairment::CannotReceive)));
     let deaf = correct().tolerates(NodeLimit::Minority, &[LastingFault::CannotReceive]);
     let drawn = impairments(&deaf.spare("n0", [FaultFamily::Partitions]));
     assert!(drawn.len() > 50);
     assert!(
-        drawn.iter().all(|(target, how)| *target != Target::Node(0) && *how == Impairment::CannotReceive)
+        drawn
+            .iter()
+            .all(|(target, how)| matches!(target, Target::Node(1..)) && *how == Impairment::CannotReceive)
     );
 }
 
@@ -94,12 +97,26 @@ fn no_plan_impairs_more_nodes_than_declared() {
         schedule.faults.extend([1, 2].map(|node| Timed { at: 5, fault: down(node) }));
     });
     let what = violation_of(&edited.clone().tolerates(NodeLimit::Minority, LastingFault::ALL), "whole");
-    assert_eq!(what, "after 10s with only n1 impaired and no requests, n1 is impaired");
+    assert_eq!(what, "after 10s with only n1 impaired (n1 is down) and no requests, n1 is impaired");
     assert!(
         violation_of(&edited.clone().tolerates(NodeLimit::AtMost(2), LastingFault::ALL), "whole")
             .contains("n1 and n2")
     );
     assert_eq!(violations(&edited.tolerates(NodeLimit::Minority, &[LastingFault::SlowDisk]), 3).next(), None);
+}
+
+#[test]
+fn the_node_that_sends_most_is_in_focus_and_counts_towards_the_limit() {
+    for loud in [1, 2] {
+        let protocol = gossip(Quirk::Loud(loud), 10).faults(&[]).judge("whole", || NoneImpaired);
+        let edited = protocol.edit_schedule(|schedule, _| {
+            let deaf = |target| Fault::Impair { target, how: Impairment::CannotReceive, lasts: None };
+            let faults = [Target::Focus, Target::Node(0)].map(deaf);
+            schedule.faults.extend(faults.map(|fault| Timed { at: 2_900_000_000, fault }));
+        });
+        let what = violation_of(&edited.tolerates(NodeLimit::Minority, LastingFault::ALL), "whole");
+        assert!(what.contains(&format!("with only n{loud} impaired (n{loud} cannot receive)")), "{what}");
+    }
 }
 
 #[test]

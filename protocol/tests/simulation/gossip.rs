@@ -19,11 +19,14 @@ pub(crate) enum Quirk {
     CountsTicks,
     /// It doubles its period at each tick, until it receives a message.
     BacksOff,
+    /// This node sends each number twice.
+    Loud(u8),
 }
 
 #[derive(Default)]
 pub(crate) struct Gossip {
     quirk: Quirk,
+    is_loud: bool,
     period: Duration,
     doublings: u32,
     pub(crate) ticks: u64,
@@ -40,7 +43,8 @@ pub(crate) fn gossip(quirk: Quirk, millis: u64) -> Protocol<Gossip> {
 impl TypedProcess for Gossip {
     type Message = u64;
 
-    fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+    fn start(&mut self, start: &Start, cx: &mut Context<'_, Self>) {
+        self.is_loud = self.quirk == Quirk::Loud(start.node.0);
         cx.set_timer(TICK, self.period);
         if self.quirk == Quirk::IdleTimer {
             self.timer(IDLE, cx);
@@ -58,6 +62,9 @@ impl TypedProcess for Gossip {
             return;
         }
         cx.observe(|| self.ticks);
+        if self.is_loud {
+            cx.broadcast(&self.highest);
+        }
         if self.quirk != Quirk::Lazy {
             cx.broadcast(&self.highest);
         }
