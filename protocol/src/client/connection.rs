@@ -72,8 +72,9 @@ impl NodeDialer {
             if !needs_password {
                 break connection;
             }
-            let password =
-                passwords.next().ok_or_else(|| rejected("it needs a password: name a password file"))?;
+            let password = passwords.next().ok_or_else(|| {
+                rejected("it needs a password: pass --password-file, or call `with_credentials`")
+            })?;
             connection
                 .write([&(password.len() as u32).to_le_bytes(), password.as_bytes()].concat(), deadline)
                 .await?;

@@ -34,7 +34,7 @@ pub(super) fn if_lost(definition: &ProtocolDefinition) -> &'static str {
     if definition.recovers_lost_data {
         "create a new directory for this node with `format --rejoin`"
     } else if definition.changes_members {
-        "remove this node from the members, and add one that `format --join` creates under a new id"
+        "remove this node from the members, and add one that `format --join` creates in a new directory, under a new id"
     } else {
         "run the cluster without this node"
     }

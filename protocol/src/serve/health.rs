@@ -42,6 +42,8 @@ pub struct NodeStatus {
     pub members_version: u64,
     /// The nodes to which it is connected in both directions.
     pub connected: PeerSet,
+    /// Whether administrative requests need a password of their own.
+    pub has_admin_password: bool,
     /// The first 4 KiB of the protocol's `describe_state`.
     pub state: Option<String>,
     /// What an operator should attend to, such as a checkpoint that will soon not fit.
@@ -74,6 +76,7 @@ pub(super) struct ServerHealth {
     /// It returns `None` without `--record`.
     is_recording: Box<dyn Fn() -> Option<bool>>,
     is_stopping: Cell<bool>,
+    has_admin_password: bool,
     /// The first mistake of each of the protocol's methods for monitoring.
     mistakes: RefCell<BTreeMap<&'static str, String>>,
 }
@@ -85,6 +88,7 @@ impl ServerHealth {
         mesh: MeshView<SecureRuntime>,
         connections: &Connections,
         tap: &RecordingTap,
+        has_admin_password: bool,
     ) -> Rc<Self> {
         Rc::new(ServerHealth {
             node,
@@ -94,6 +98,7 @@ impl ServerHealth {
             connections: connections.clone(),
             is_recording: Box::new(tap.is_active()),
             is_stopping: Cell::new(false),
+            has_admin_password,
             mistakes: RefCell::default(),
         })
     }
@@ -203,6 +208,7 @@ impl ServerHealth {
             members,
             members_version,
             connected: self.connected_peers(),
+            has_admin_password: self.has_admin_password,
             state: state.map(shortened),
             warnings,
             metrics,

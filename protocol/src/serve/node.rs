@@ -123,7 +123,15 @@ impl ServedNode {
         );
         let mut process = SharedProcess { hosted: Rc::new(hosted.into()), clock: runtime.clone() };
         let clients = front_end.clients.clone();
-        let health = ServerHealth::new(node, &process, endpoint.watch(), &front_end.connections, &tap);
+        let has_admin_password = flags.security.admin_password_file.is_some();
+        let health = ServerHealth::new(
+            node,
+            &process,
+            endpoint.watch(),
+            &front_end.connections,
+            &tap,
+            has_admin_password,
+        );
         let addresses = NodeAddresses {
             peers: endpoint.address().to_owned(),
             clients: listener.as_ref().map(Listener::address),

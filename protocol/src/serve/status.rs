@@ -82,6 +82,7 @@ pub(super) fn run(definition: &ProtocolDefinition, options: &StatusArgs) -> Resu
     {
         survey.keep_to(cluster);
     }
+    survey.compare_passwords();
     let overview = survey.overview(&list);
     if options.json {
         print_line(serde_json::to_string_pretty(&overview).expect("all keys are strings"));
@@ -155,6 +156,20 @@ impl StatusSurvey<'_> {
                 && Some(found.cluster) != cluster
             {
                 *reply = Err(format!("it belongs to {found}: check --cluster and --name"));
+            }
+        }
+    }
+
+    /// Warns about the nodes that lack the protection of the others. No node can detect that alone.
+    fn compare_passwords(&mut self) {
+        if !self.reports().any(|(_, report)| report.has_admin_password) {
+            return;
+        }
+        for (_, report) in self.replies.values_mut().filter_map(|(_, reply)| reply.as_mut().ok()) {
+            if !report.has_admin_password {
+                report.warnings.push(
+                    "unlike other nodes, it takes administrative requests from every client: restart it with --admin-password-file".into(),
+                );
             }
         }
     }

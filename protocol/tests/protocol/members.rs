@@ -284,3 +284,16 @@ fn only_an_administrator_changes_the_members_and_no_secret_is_written() {
     let recording = fs::read(club.site.path("recordings/n0-000001.rec")).unwrap();
     assert!(!String::from_utf8_lossy(&recording).contains("secret-of"));
 }
+
+#[test]
+fn a_node_without_the_secrets_of_the_others_is_noticed() {
+    let club = ClubSite::new("club");
+    club.secure();
+    (0..3).for_each(|node| club.format(node, "--cluster CLUSTER"));
+    let _careful = club.serve(0, "--password-file user --admin-password-file admin --peer-secret-file user");
+    let careless = club.serve(1, "--password-file user");
+    careless.prints("the same --peer-secret-file or --peer-ca");
+    let status = club.expect("status --cluster CLUSTER --password-file user", 1, "--admin-password-file");
+    let (of_careful, _) = status.split_once("\nnode 1").unwrap();
+    assert!(!of_careful.contains("warning"), "{status}");
+}

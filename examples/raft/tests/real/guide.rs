@@ -29,6 +29,7 @@ impl<'a> GuideMachine<'a> {
         fs::create_dir(&directory).unwrap();
         fs::write(directory.join("secret"), "the-secret-of-the-peers").unwrap();
         fs::write(directory.join("passwords"), "the-password-of-the-clients").unwrap();
+        fs::write(directory.join("admins"), "the-password-of-the-operator").unwrap();
         GuideMachine { host, directory, addresses, exports: String::new(), service: None }
     }
 
