@@ -333,15 +333,12 @@ impl FixCheck<'_> {
         }
         let paint = console.paint();
         let mut text: String = items.iter().map(|item| item.text(paint)).collect();
-        text += &format!("  old failure  {}\n{}", abbreviated(&violation(&self.bundle)), evidence.text());
+        let indented = |what: &str| abbreviated(what).replace('\n', "\n               ");
+        text += &format!("  old failure  {}\n{}", indented(&violation(&self.bundle)), evidence.text());
         if let Some((what, path)) = found {
             let replay = ReplayHint::Seed.replay_of(&path);
-            let _ = writeln!(
-                text,
-                "  found        {}\n  replay it    {}",
-                abbreviated(&what),
-                paint.bold(&replay)
-            );
+            let _ =
+                writeln!(text, "  found        {}\n  replay it    {}", indented(&what), paint.bold(&replay));
         }
         text.extend(others.iter().map(SavedFailure::line));
         if code == 2 && !warnings.is_empty() {

@@ -170,6 +170,8 @@ impl FixEvidence {
                 "the scenario refused seeds"
             } else if fresh.known > fresh.held {
                 "most ended in known failures, which may hide it"
+            } else if self.variation_rate.is_none() {
+                "--for allows more time, and fewer runs suffice if you `shrink` the bundle before the fix, or lower --confidence"
             } else {
                 "--for allows more time"
             };

@@ -99,7 +99,11 @@ impl<'a> FaultWording<'a> {
             0 => format!("the disk of {host}"),
             _ => format!("device {device} of {host}"),
         };
-        let lasts = fault.lasts().map(|lasts| format!(" for {}", approximate(lasts))).unwrap_or_default();
+        let lasts = match fault.lasts() {
+            Some(0) => " for an instant".to_owned(),
+            Some(lasts) => format!(" for {}", approximate(lasts)),
+            None => String::new(),
+        };
         match fault {
             Fault::Crash { loss, cut, .. } => {
                 let moment = match cut {
