@@ -6,6 +6,7 @@ mod devices;
 mod guide;
 mod members;
 mod nodes;
+mod readme;
 
 use nodes::RealNodes;
 use raft::StoreRequest::{Cas, Get, Put};
