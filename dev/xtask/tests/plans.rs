@@ -36,7 +36,8 @@ const UNTYPED: [&str; 11] = [
 fn is_untyped(line: &str, settings: &[&str]) -> bool {
     // The key of a draw is no lookup.
     let names_setting = |name: &&str| line.contains(&format!("\"{name}\"")) && !line.contains("draws.of(");
-    UNTYPED.iter().any(|call| line.contains(call)) || settings.iter().any(names_setting)
+    UNTYPED.iter().any(|call| line.contains(call))
+        || (line.contains('"') && settings.iter().any(names_setting))
 }
 
 #[test]

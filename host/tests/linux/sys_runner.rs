@@ -3,7 +3,7 @@
 use seedfast_host::prelude::*;
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};
 use seedfast_sim::{Plan, RunRequest, Violation};
-use seedfast_testkit::skip;
+use seedfast_testkit::{overlap, skip};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
@@ -11,6 +11,8 @@ use std::sync::Mutex;
 /// A module, a name and a function.
 pub type Case = (&'static str, &'static str, unsafe fn());
 
+/// Number of simulated runs at a time.
+const SIMULATING_JOBS: usize = 2;
 /// Number of native runs at a time. They mostly sleep.
 const NATIVE_JOBS: usize = 6;
 /// Number of native runs of a case before it counts as different. A busy machine may delay one beyond its pauses.
@@ -29,7 +31,7 @@ const NEED_IO_URING: &[&str] = &[
     "spawns::other_threads_run_",
 ];
 
-/// The variable with the index of the case that this executable runs in the model. One job then serves all cases.
+/// The variable with the index of the case that this executable runs in the model. One job then serves many cases.
 const CASE: &str = "DIFFERENTIAL_CASE";
 
 fn name_of((module, name, _): &Case) -> String {
@@ -170,22 +172,28 @@ pub fn run(modules: &[&[Case]]) -> ExitCode {
         counts.lock().unwrap()[usize::from(result.is_err())] += 1;
         println!("test {name} ... {}", result.map_or_else(|why| format!("FAILED {why}"), |()| "ok".into()));
     };
-    for litmus in crate::sys_faults::CASES {
+    overlap::each(crate::sys_faults::CASES.iter(), |litmus| {
         let name = format!("faults::{}", litmus.name);
         if is_selected(&name) {
             report(&name, litmus.check());
         }
-    }
+    });
     // A job would inherit the pipes of native runs, so all simulations come first.
-    let executable = Cluster::new()
-        .faults([])
-        .faults_for(Duration::ZERO)
-        .number(CASE, 0..=cases.len() as u64)
-        .machine_path_at(std::env::current_exe().unwrap(), "/opt/case")
-        .client_executables("case", 1, "/opt/case");
-    let selected = cases.iter().enumerate().filter(|(_, case)| is_selected(&name_of(case)));
-    let simulated = selected.map(|(index, case)| (case, simulated_lines(case, index, &executable)));
-    let left = Mutex::new(simulated.collect::<Vec<_>>().into_iter());
+    let selected = Vec::from_iter(cases.iter().enumerate().filter(|(_, case)| is_selected(&name_of(case))));
+    let simulated = Mutex::new(Vec::new());
+    overlap::each(0..SIMULATING_JOBS, |job| {
+        let executable = Cluster::new()
+            .faults([])
+            .faults_for(Duration::ZERO)
+            .number(CASE, 0..=cases.len() as u64)
+            .machine_path_at(std::env::current_exe().unwrap(), "/opt/case")
+            .client_executables("case", 1, "/opt/case");
+        for &(index, case) in selected.iter().skip(job).step_by(SIMULATING_JOBS) {
+            let lines = simulated_lines(case, index, &executable);
+            simulated.lock().unwrap().push((case, lines));
+        }
+    });
+    let left = Mutex::new(simulated.into_inner().unwrap().into_iter());
     let next = || left.lock().unwrap().next();
     std::thread::scope(|scope| {
         for _ in 0..NATIVE_JOBS {

@@ -58,9 +58,9 @@ fn a_long_outage_shrinks_to_the_patience_of_its_victim() {
         settle = "1s"
         spare = "app"
         judges.patient.never = "gave up"
-        server.db.command = ["perl", "-MSocket", "-e", "socket S, 2, 1, 0; bind S, sockaddr_in(7, INADDR_ANY); listen S, 999; sleep"]
-        server.app.command = ["perl", "-MSocket", "-e", """$| = 1; while (sleep 1) {
-            socket C, 2, 1, 0; connect C, sockaddr_in(7, inet_aton 'db') or ++$failed < 4 or print "gave up$/" }"""]"#;
+        server.db.command = ["perl", "-e", "socket S, 2, 1, 0; bind S, pack('S n x12', 2, 7); listen S, 999; sleep"]
+        server.app.command = ["perl", "-e", """$| = 1; $db = pack 'S n a4 x8', 2, 7, scalar gethostbyname 'db'; while (sleep 1) {
+            socket C, 2, 1, 0; connect C, $db or ++$failed < 4 or print "gave up$/" }"""]"#;
     let line = "run c.toml --seeds 6..7 --rerun 0 --jobs 1 --no-shrink --out o";
     scratch.put("c.toml", format!("longest_outage = '2s'\n{file}"));
     check(&scratch, line, 0, &[]);
