@@ -85,6 +85,7 @@ fn a_recording_is_reproduced_or_read_and_its_commit_named() {
                 // It was recorded before the release, 5f68f71, by the same server.
                 "0.1.4" => "7886e2e",
                 "0.1.5" => "2a95b12",
+                "0.1.6" => "f2496c5",
                 _ => "",
             };
             ran.exits(3).prints(", all intact").prints(&format!("with commit {commit}"));
