@@ -131,6 +131,7 @@ impl ProcessCluster {
     }
 
     /// Lets a run continue although its messages multiply, for processes that stream with a growing window.
+    /// Otherwise it fails as a storm after a million deliveries of such messages.
     #[must_use]
     pub fn allow_storms(mut self) -> Self {
         self.allows_storms = true;

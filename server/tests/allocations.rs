@@ -29,7 +29,7 @@ fn a_command_allocates_nothing_from_request_to_reply() {
         return overlap::each(0..CASES.len(), |index| {
             let ran =
                 Command::new(env::current_exe().unwrap()).env(CASE, index.to_string()).output().unwrap();
-            assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stdout));
+            assert!(ran.status.success(), "{}", String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()));
         });
     };
     let (protocol, clients, rounds) = CASES[index.parse::<usize>().unwrap()];

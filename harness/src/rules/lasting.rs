@@ -60,9 +60,12 @@ impl ScheduleDraft<'_> {
             if more == impaired || !is_tolerated || !is_exposed(node) || !has_link {
                 continue;
             }
+            let suits = |node| {
+                is_exposed(node) && assumptions.allows_impaired(PeerSet::one(NodeId(node)), search.groups)
+            };
             // Any node may be in focus, even the other end of the link.
             let suits_every_node =
-                kind != LastingFault::PartialPartition && (0..surface.mix.nodes).all(is_exposed);
+                kind != LastingFault::PartialPartition && (0..surface.mix.nodes).all(suits);
             if prefers_focus && suits_every_node && impaired.is_empty() {
                 // Any later fault could depose the leader, which the protocol should have to do itself.
                 let fault = Fault::Impair { target: Target::Focus, how, lasts: None };

@@ -54,6 +54,8 @@ pub struct ProtocolSearch<'a> {
     pub window: std::ops::Range<Nanos>,
     /// Whether the cluster has to serve steadily at the end. Only these seeds have lasting faults.
     pub ends_steady: bool,
+    /// Whether the run may choose the node of a lasting fault.
+    pub may_aim: bool,
     /// What replaces the usual kinds of seeds, if the families allow it.
     pub focus: Option<SeedFocus>,
 }
@@ -86,7 +88,8 @@ impl RuleSurface<'_> {
             draft.schedule.network = Network::lan();
             draft.schedule.disk = environment::calm_disk();
             if let Some(draw) = &mut chosen("lasting faults", LASTING_PERCENT) {
-                draft.add_lasting_faults(search, draws.of("aimed impairment").percent(AIMED_PERCENT), draw);
+                let prefers_focus = search.may_aim && draws.of("aimed impairment").percent(AIMED_PERCENT);
+                draft.add_lasting_faults(search, prefers_focus, draw);
             }
         }
         if let Some(draw) = &mut chosen("duplicates", DUPLICATES_PERCENT) {

@@ -36,6 +36,7 @@ impl<S: TypedService> Protocol<S> {
             count,
             operations: workload.settings.operations,
             may_grow: workload.may_grow(),
+            allows_local_writes: workload.allows_local_writes(),
             timeout: nanos(workload.settings.timeout),
             factory: Arc::new(move |setup| Ok(Box::new(ProtocolClients::<S>::new(&workload, setup)?))),
         });

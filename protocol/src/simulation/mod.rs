@@ -57,6 +57,7 @@ struct ClientsSpec {
     operations: u64,
     /// Whether a long seed may have more operations.
     may_grow: bool,
+    allows_local_writes: bool,
     timeout: Nanos,
     factory: ClientsFactory,
 }

@@ -177,6 +177,8 @@ impl<S> Protocol<S> {
             timeout,
             window,
             ends_steady: is_declared && draws.of("steady ending").percent(STEADY_PERCENT),
+            // Such clients doubt the results of a node that will be impaired, so the plan has to name it.
+            may_aim: !spec.clients.as_ref().is_some_and(|clients| clients.allows_local_writes),
         };
         // Like leaks, rival changes need a run without the default faults.
         let calm = self.draws_rivals(nodes, &search, &draws).then_some(SeedFocus::Leaks);

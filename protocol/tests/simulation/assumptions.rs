@@ -71,6 +71,13 @@ fn lasting_faults_have_the_declared_kinds_and_leave_out_spared_nodes() {
     );
 }
 
+#[test]
+fn no_lasting_fault_is_aimed_if_some_node_has_to_stay_healthy() {
+    let managed = correct().nodes(1, |_| Gossip::default());
+    let drawn = impairments(&managed.tolerates(NodeLimit::Minority, LastingFault::ALL));
+    assert!(drawn.len() > 50 && drawn.iter().all(|(target, _)| *target != Target::Focus));
+}
+
 struct NoneImpaired;
 
 impl StateJudge for NoneImpaired {

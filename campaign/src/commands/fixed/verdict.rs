@@ -171,7 +171,7 @@ impl FixEvidence {
             } else if fresh.known > fresh.held {
                 "most ended in known failures, which may hide it"
             } else if self.variation_rate.is_none() {
-                "--for allows more time, and fewer runs suffice if you `shrink` the bundle before the fix, or lower --confidence"
+                "--for allows more time, and a lower --confidence needs fewer runs; so may a `shrink` before the fix"
             } else {
                 "--for allows more time"
             };

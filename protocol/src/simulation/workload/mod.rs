@@ -104,6 +104,11 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
         Ok(if setup.phases.ends_steady { Box::new(SteadySource::new(source, setup)) } else { source })
     }
 
+    /// Whether a node may acknowledge a write that no other has.
+    pub(super) fn allows_local_writes(&self) -> bool {
+        ready::allows_local_writes(self.settings.model)
+    }
+
     /// Whether a long seed may have more operations.
     pub(super) fn may_grow(&self) -> bool {
         !self.fixed.operations && !self.has_costly_model()
