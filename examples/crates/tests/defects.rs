@@ -10,15 +10,20 @@ use std::process::Command;
 
 /// The variable by which a test learns that it is the process to be killed, and where to create the store.
 const CHILD: &str = "CREATE_IN";
+const MAX_HARNESS_WRITES: usize = 8;
 const PAGE: usize = 4096;
 
 /// Has strace kill a process at each call that creates a store, and returns the errors of opening what is left.
 fn errors_after_kills<E: Engine>() -> String {
     if let Some(directory) = std::env::var_os(CHILD) {
+        // strace counts the calls of each thread, so the lowest numbers already kill the harness at its own output.
+        for _ in 0..MAX_HARNESS_WRITES {
+            fs::write("/dev/null", "-").unwrap();
+        }
         std::process::exit(E::open(Path::new(&directory)).is_err().into());
     }
     let mut errors = String::new();
-    for call in ["write", "pwrite64", "fsync", "fdatasync"] {
+    for call in ["write", "pwrite64", "ftruncate", "fsync", "fdatasync"] {
         for number in 1.. {
             let (directory, mut strace) = (tempfile::tempdir().unwrap(), Command::new("strace"));
             strace.args([
@@ -68,21 +73,22 @@ fn error_after_a_torn_commit<E: Engine>() -> String {
     format!("{:?}", E::open(directory.path()).and_then(|mut store| audit(&mut store)))
 }
 
+/// The error of an interrupted creation depends on the moment of the kill. A seed may find any, and the proof shows all.
 macro_rules! defects {
-    ($($name:ident: $scenario:expr, $proof:expr, $error:literal;)*) => {$(
+    ($($name:ident: $scenario:expr, $proof:expr, $($error:literal)|+;)*) => {$(
         mod $name {
             use super::*;
 
             #[seedfast::test(seeds = 2_000)]
             #[should_panic(expected = "the store opens")]
             fn is_found() -> impl Scenario {
-                $scenario.file_system(FileSystem::Ext4).never("the store opens", |line| line.contains($error))
+                $scenario.file_system(FileSystem::Ext4).never("the store opens", |line| $(line.contains($error))||+)
             }
 
             #[test]
             fn without_seedfast() {
                 let errors = $proof;
-                assert!(errors.contains($error), "{errors}");
+                $(assert!(errors.contains($error), "{errors}");)+
             }
         }
     )*};
@@ -90,9 +96,9 @@ macro_rules! defects {
 
 defects! {
     defect_16: plain::<Redb>().faults([FaultFamily::Crashes]), errors_after_kills::<Redb>(), "magic number";
-    defect_17: plain::<Fjall>().faults([FaultFamily::Crashes]), errors_after_kills::<Fjall>(), "AlreadyExists";
+    defect_17: plain::<Fjall>().faults([FaultFamily::Crashes]), errors_after_kills::<Fjall>(), "AlreadyExists" | "InvalidVersion";
     defect_18: careful::<Fjall>().faults([FaultFamily::PowerLosses]), error_after_a_torn_commit::<Fjall>(), "ChecksumMismatch";
-    defect_19: plain::<Okaywal>().faults([FaultFamily::Crashes]), errors_after_kills::<Okaywal>(), "magic code";
+    defect_19: plain::<Okaywal>().faults([FaultFamily::Crashes]), errors_after_kills::<Okaywal>(), "magic code" | "UnexpectedEof";
     defect_20: careful::<Okaywal>().faults([FaultFamily::PowerLosses]), error_after_a_torn_commit::<Okaywal>(), "crc";
 }
 
