@@ -61,7 +61,11 @@ fn write(mut file: File, tasks: mpsc::Receiver<WriterTask>) {
     for task in tasks {
         match task {
             WriterTask::Write(line) => or_exit(file.write_all(line.as_bytes())),
-            WriterTask::Sync(report) => or_exit(file.sync_data().map(|()| report())),
+            WriterTask::Sync(report) => {
+                // If `report` were dropped before the exit, the task that waits for it would panic.
+                or_exit(file.sync_data());
+                report();
+            }
         }
     }
 }
