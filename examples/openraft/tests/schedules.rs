@@ -12,7 +12,8 @@ fn every_minimal_schedule_breaks_its_invariant() {
         (include_str!("../schedules/15-early-purge.repro"), "crash loop"),
     ] {
         let outcome = seedfast::judge_bundle(&scenarios, text).unwrap();
-        assert_eq!(outcome.broken.unwrap().violation.invariant, invariant);
+        let broken = outcome.broken.expect("a change of timing has moved the defect: shrink a new bundle");
+        assert_eq!(broken.violation.invariant, invariant);
     }
 }
 
