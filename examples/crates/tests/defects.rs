@@ -73,22 +73,25 @@ fn error_after_a_torn_commit<E: Engine>() -> String {
     format!("{:?}", E::open(directory.path()).and_then(|mut store| audit(&mut store)))
 }
 
-/// The error of an interrupted creation depends on the moment of the kill. A seed may find any, and the proof shows all.
+/// The error of an interrupted creation depends on the moment of the kill. The campaign has to find the first
+/// error of a row, and continues after the others. The proof has to show all.
 macro_rules! defects {
-    ($($name:ident: $scenario:expr, $proof:expr, $($error:literal)|+;)*) => {$(
+    ($($name:ident: $scenario:expr, $proof:expr, $error:literal $(| $other:literal)*;)*) => {$(
         mod $name {
             use super::*;
 
             #[seedfast::test(seeds = 2_000)]
             #[should_panic(expected = "the store opens")]
             fn is_found() -> impl Scenario {
-                $scenario.file_system(FileSystem::Ext4).never("the store opens", |line| $(line.contains($error))||+)
+                $scenario.file_system(FileSystem::Ext4).never("the store opens", |line| line.contains($error))
+                    $(.known("a kill at another moment", $other))*
             }
 
             #[test]
             fn without_seedfast() {
                 let errors = $proof;
-                $(assert!(errors.contains($error), "{errors}");)+
+                assert!(errors.contains($error), "{errors}");
+                $(assert!(errors.contains($other), "{errors}");)*
             }
         }
     )*};
