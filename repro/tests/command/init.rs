@@ -196,8 +196,10 @@ fn the_words_after_two_dashes_are_a_command_or_the_directory() {
         .exits(0)
         .prints("`MODE='a;b' pytest --deselect='a[1]'`");
     drafted("--no-suite -- api").exits(0).prints("seedfast run api/cluster.toml");
-    drafted("--no-suite -- pytest").exits(2).notes("no --no-suite");
     drafted("-- ").exits(2).notes("needs the command");
+    // A word is a command only if that program exists, and the machine need not have pytest.
+    let with_pytest = project(&[(".venv/bin/pytest", "")]);
+    in_directory(&with_pytest, "init --no-trial --no-suite -- pytest").exits(2).notes("no --no-suite");
 }
 
 #[test]
