@@ -78,6 +78,18 @@ fn no_lasting_fault_is_aimed_if_some_node_has_to_stay_healthy() {
     assert!(drawn.len() > 50 && drawn.iter().all(|(target, _)| *target != Target::Focus));
 }
 
+#[test]
+fn no_lasting_fault_is_aimed_if_the_model_allows_local_writes() {
+    let aims = |workload| {
+        let protocol = Protocol::new("gossip", 3, |_| Gossip::default()).clients(2, workload);
+        let drawn = impairments(&protocol.tolerates(NodeLimit::Minority, LastingFault::ALL));
+        assert!(drawn.len() > 50);
+        drawn.iter().any(|(target, _)| *target == Target::Focus)
+    };
+    assert!(aims(ClientWorkload::unique_ids(|| 0, |_| Returned::Failed)));
+    assert!(!aims(ClientWorkload::set(|element| element, || 0, |_| Returned::Failed)));
+}
+
 struct NoneImpaired;
 
 impl StateJudge for NoneImpaired {

@@ -57,6 +57,7 @@ fn why_and_fixed_state_their_cost_and_answer_when_the_time_is_up() {
     let fixed = in_directory(&scratch, &format!("fixed {bundle} -j 1 --for 1ms --rate 1/27")).exits(2);
     fixed.notes("up to 2,673 runs will take about");
     fixed.prints("the bundle   1 run held").prints("of the 2,673 that are needed");
+    fixed.prints("a lower --confidence needs fewer runs; so may a `shrink` before the fix");
 }
 
 #[test]

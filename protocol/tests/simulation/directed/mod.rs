@@ -9,7 +9,7 @@ use crate::primary::{Bug, Response, primary};
 use relay::RelayRequest::{SetMembers, Spread};
 use relay::{RelayEvent, relay};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::{Fault, Target};
+use seedfast_sim::{Fault, Impairment, Target};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -26,6 +26,19 @@ fn cuts_add_up_until_the_heal() {
 
         let received = [0, 1, 2, 3].map(|node| cluster.node(node).received.clone());
         assert_eq!(received, [vec![11], vec![20], vec![10, 11, 20], vec![20]]);
+    });
+}
+
+#[test]
+fn a_lasting_fault_outlasts_the_heal() {
+    let protocol = gossip(Quirk::None, 100).tolerates(NodeLimit::Minority, LastingFault::ALL);
+    protocol.directed().run(|cluster| {
+        let how = Impairment::CannotReceive;
+        cluster.inject(Fault::Impair { target: Target::Node(1), how, lasts: None });
+        cluster.heal();
+        cluster.call_at(0, 7);
+        cluster.run_for(SECOND);
+        assert_eq!([0, 1, 2].map(|node| cluster.node(node).highest), [7, 0, 7]);
     });
 }
 
