@@ -2,7 +2,7 @@
 #![cfg(target_os = "linux")]
 
 use crate::connections::{framed, send};
-use crate::processes::{Request, Response, Running, Site};
+use crate::processes::{Request, Response, Running, Site, wait_for};
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -10,11 +10,19 @@ use std::os::unix::fs::PermissionsExt;
 
 const MIB: usize = 1 << 20;
 
+/// Returns the node's resident memory and its peak so far, in bytes.
+fn memory(node: &Running) -> [usize; 2] {
+    let status = fs::read_to_string(format!("/proc/{}/status", node.process.id())).unwrap();
+    ["VmRSS:", "VmHWM:"].map(|field| {
+        let kibibytes = status.split_once(field).unwrap().1.split_whitespace().next().unwrap();
+        kibibytes.parse::<usize>().unwrap() << 10
+    })
+}
+
 #[track_caller]
 fn assert_peak_below(node: &Running, bytes: usize) {
-    let status = fs::read_to_string(format!("/proc/{}/status", node.process.id())).unwrap();
-    let peak = status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap();
-    assert!(peak.parse::<usize>().unwrap() << 10 < bytes, "{peak} KiB");
+    let [_, peak] = memory(node);
+    assert!(peak < bytes, "the peak is {} MiB, and the limit {} MiB", peak / MIB, bytes / MIB);
 }
 
 fn connect(site: &Site) -> TcpStream {
@@ -68,16 +76,26 @@ fn a_turn_whose_responses_do_not_fit_costs_only_their_connection() {
 #[test]
 fn incomplete_requests_of_many_connections_stay_within_the_limit() {
     let request = framed(&[Request::Length("x".repeat(2_000_000))]);
+    // The write to an evicted connection fails.
+    let send_incomplete = |stream: &mut TcpStream| drop(stream.write_all(&request[..request.len() - 1]));
     for flags in ["", "--runtime portable"] {
         let site = Site::new();
         let node = site.serve(0, flags);
+        // The limit is for clients. The program and the runtime's own buffers come on top of it.
+        let [without_clients, _] = memory(&node);
         let mut crowd = Vec::from_iter((0..250).map(|_| connect(&site)));
-        // The write to an evicted connection fails.
-        crowd.iter_mut().for_each(|stream| drop(stream.write_all(&request[..request.len() - 1])));
+        crowd.iter_mut().for_each(send_incomplete);
         // This one is read no faster than the others.
         site.client().call(&Request::Length("x".repeat(2_000_000))).ok();
         assert_eq!(site.client().call(&Request::Twice), Ok(Response::Done));
-        assert_peak_below(&node, 256 * MIB);
+        assert_peak_below(&node, without_clients + 256 * MIB);
+        wait_for("an eviction that returns freed memory to the kernel", || {
+            let mut stream = connect(&site);
+            send_incomplete(&mut stream);
+            crowd.push(stream);
+            let [resident, peak] = memory(&node);
+            (resident + 8 * MIB < peak).then_some(())
+        });
     }
 }
 
