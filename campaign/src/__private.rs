@@ -15,6 +15,7 @@ pub use crate::explore::requests::tally::*;
 pub use crate::explore::requests::{
     JudgedSchedule, RepeatedExploration, RequestSupport, RequestSurvey, TOO_LONG, install_request_support,
 };
+pub use crate::report::notes::add_note;
 pub use crate::run::events::matches_words;
 pub use crate::run::execute::{execute, run};
 pub use crate::run::extra_runs::extra_run;

@@ -36,6 +36,9 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
     if let Some(line) = super::summary::untested(conclusion) {
         let _ = writeln!(text, "  not tested: {line}");
     }
+    for line in super::notes::of_campaign(conclusion) {
+        let _ = writeln!(text, "  note: {line}");
+    }
     let _ = writeln!(text, "  {}", super::summary::extent(conclusion));
     let _ = writeln!(
         text,

@@ -1,5 +1,6 @@
 //! Formats what the judges examined, and the warnings that follow from it.
 
+use super::notes::{self, NOTE_SUBJECT};
 use crate::base::text::{Paint, count, grouped, percent, wrapped};
 use crate::run::known::TO_REVIEW;
 use seedfast_harness::__private::{ROLE_SUBJECT, RULE_SUBJECT};
@@ -111,9 +112,12 @@ pub(crate) fn table(title: &str, evidence: &Evidence, noun: &str, paint: Paint) 
     text + "\n"
 }
 
-/// Returns the subjects that have a count.
+/// Returns the subjects that have a count, and are no notes.
 pub(super) fn counted(evidence: &Evidence) -> impl Iterator<Item = (&String, &SubjectEvidence)> {
-    evidence.subjects().iter().filter(|(_, subject)| !subject.counts().is_empty())
+    evidence
+        .subjects()
+        .iter()
+        .filter(|(name, subject)| !subject.counts().is_empty() && !name.starts_with(NOTE_SUBJECT))
 }
 
 /// Whether a subject is a judge or a test, and not the faults or a program, which is named by its role and one word.
@@ -155,6 +159,8 @@ pub(crate) fn json(evidence: &Evidence) -> Map<String, Value> {
 /// Formats the evidence of one run, with the warnings that a campaign of only this seed would have.
 pub(crate) fn of_run(scenario: &str, seed: u64, mut evidence: Evidence, paint: Paint) -> String {
     evidence.set_seed(seed);
+    let notes: String = notes::lines(&evidence).map(|line| format!("  note: {line}\n")).collect();
     table("what was checked", &evidence, "seed", paint)
+        + &notes
         + &paragraphs(&ScenarioWarning::all_of(scenario, &evidence), "seed", paint)
 }

@@ -166,6 +166,7 @@ fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
         "efficacy": efficacy,
         "evidence": evidence::json(&tally.evidence),
         "not_tested": tally.evidence.untested(),
+        "notes": super::notes::json(&tally.evidence),
         "cost": costs::cost_json(&tally.evidence),
         "sizes": costs::sizes_json(&tally.evidence),
     })

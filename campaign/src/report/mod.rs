@@ -12,6 +12,7 @@ pub(crate) mod failure;
 pub(crate) mod json;
 pub(crate) mod junit;
 pub(crate) mod kinds;
+pub(crate) mod notes;
 pub(crate) mod page;
 mod regressions;
 pub(crate) mod requests;

@@ -1,7 +1,7 @@
 //! A campaign on one screen: what ran, which faults struck, what was checked, and the warnings.
 
 use super::conclusion::Conclusion;
-use super::{behaviours, costs, effects, evidence, regressions, requests};
+use super::{behaviours, costs, effects, evidence, notes, regressions, requests};
 use crate::base::duration::human;
 use crate::base::text::{Paint, clipped, count, grouped, wrapped};
 use crate::engine::campaign::Findings;
@@ -75,6 +75,7 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         lines.extend(costs::lines(conclusion, COST_LINES, paint));
         lines.extend(unreached);
         lines.extend(labelled("not tested", Vec::from_iter(untested(conclusion)), paint));
+        lines.extend(labelled("note", notes::of_campaign(conclusion), paint));
     }
     lines.push(String::new());
     lines.extend(warnings);
