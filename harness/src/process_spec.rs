@@ -155,18 +155,26 @@ pub struct ProcessObserver {
     warnings: WarningPolicy,
 }
 
+fn logged_line(seen: Seen<'_>) -> Option<LogLine> {
+    let Seen { at, node, incarnation, kind: ObservationKind::LOG, bytes, .. } = seen else { return None };
+    // The strict conversion is much faster on ASCII.
+    let text =
+        str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into_owned(), str::to_owned);
+    Some(LogLine { at, node, name: node.to_string(), incarnation, text })
+}
+
 impl ProcessObserver {
     /// Follows an observation, and returns the failures that it shows.
     pub fn observe(&mut self, seen: Seen<'_>) -> Vec<FailureRecord> {
-        let Seen { at, node, incarnation, kind: ObservationKind::LOG, bytes, .. } = seen else {
-            return Vec::new();
-        };
-        // The strict conversion is much faster on ASCII.
-        let text =
-            str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into_owned(), str::to_owned);
-        let line = LogLine { at, node, name: node.to_string(), incarnation, text };
+        let Some(line) = logged_line(seen) else { return Vec::new() };
         self.strikes.line(&line);
         self.judge.failures_by(line)
+    }
+
+    /// Judges no deadline from now on. It takes the observation before which one was missed, and judges that instead.
+    pub fn waive_deadlines(&mut self, seen: Seen<'_>) -> Vec<FailureRecord> {
+        self.judge.waive_deadlines();
+        logged_line(seen).map(|line| self.judge.failures_by(line)).unwrap_or_default()
     }
 
     /// Implements [`Scene::aim`](seedfast_sim::Scene::aim).

@@ -1,5 +1,6 @@
 //! What the simulator, the server and the replay of a recording all need of a protocol: its nodes and its settings.
 
+use crate::edition::{Demand, Edition};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, PeerSet, Process};
 use seedfast_typed::__private::{Messaging, ServingProcess, TypeShapes, set_messaging};
@@ -123,12 +124,16 @@ pub(crate) struct ProtocolSetting {
     /// The value on real machines, unless the command line gives another.
     pub(crate) default: u64,
     pub(crate) simulated: RangeInclusive<u64>,
+    /// Whether it is drawn also in the seeds in which the others have their defaults.
+    pub(crate) is_always_drawn: bool,
 }
 
 /// A protocol without its types.
 #[derive(Clone)]
 pub(crate) struct ProtocolDefinition {
     pub(crate) name: &'static str,
+    /// The edition that the program has stated.
+    pub(crate) edition: Option<Edition>,
     pub(crate) groups: Vec<NodeGroup>,
     pub(crate) settings: BTreeMap<&'static str, ProtocolSetting>,
     /// They return the shape of the messages, and those of the requests and responses.
@@ -142,6 +147,11 @@ pub(crate) struct ProtocolDefinition {
 }
 
 impl ProtocolDefinition {
+    /// Whether the program has agreed to a demand.
+    pub(crate) fn has_demand(&self, demand: &Demand) -> bool {
+        self.edition.unwrap_or(Edition::First).has(demand)
+    }
+
     /// Returns the number of nodes that the protocol declares.
     pub(crate) fn size(&self) -> usize {
         self.groups.iter().map(|group| usize::from(group.count)).sum()

@@ -1,5 +1,6 @@
 //! The builder with which a program describes its protocol.
 
+use crate::Edition;
 use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
@@ -40,6 +41,7 @@ impl<S: TypedService> Protocol<S> {
     pub(crate) fn empty(name: &'static str) -> Self {
         let definition = ProtocolDefinition {
             name,
+            edition: None,
             groups: Vec::new(),
             settings: BTreeMap::new(),
             peer_shapes: crate::types::peer_shapes::<S>,
@@ -55,6 +57,12 @@ impl<S: TypedService> Protocol<S> {
             simulation: crate::simulation::SimulationSpec::new(name),
             service: PhantomData,
         }
+    }
+
+    /// States for which [`Edition`] of the checks the protocol was written. Without it, it has those of Seedfast 0.1.6.
+    pub fn edition(mut self, edition: Edition) -> Self {
+        self.definition.edition = Some(edition);
+        self
     }
 
     /// Adds nodes of another type that also serve clients. They get the next ids.
@@ -138,12 +146,30 @@ impl<S: TypedService> Protocol<S> {
     /// with `--set NAME=VALUE`. A quarter of the seeds have the defaults of all settings. The others draw a value from
     /// `simulated`, and shrinking moves it towards the start. `run --set` gives all seeds one value.
     ///
+    /// A deadline that is missed only because of the defaults fails no seed, and the report names the setting.
+    ///
     /// # Panics
     /// If the range is empty.
     #[track_caller]
     pub fn setting(mut self, name: &'static str, default: u64, simulated: RangeInclusive<u64>) -> Self {
         assert!(!simulated.is_empty(), "the range of the setting `{name}` is empty: swap its bounds");
-        self.definition.settings.insert(name, ProtocolSetting { default, simulated });
+        self.definition.settings.insert(name, ProtocolSetting { default, simulated, is_always_drawn: false });
+        self
+    }
+
+    /// Gives a [setting](Self::setting) a value of its simulated range in every run, and never its default. Call it for
+    /// all settings whose values have to fit each other, such as a heartbeat and a timeout.
+    ///
+    /// # Panics
+    /// If no earlier call has declared the setting.
+    #[track_caller]
+    pub fn always_drawn(mut self, name: &str) -> Self {
+        match self.definition.settings.get_mut(name) {
+            Some(setting) => setting.is_always_drawn = true,
+            None => panic!(
+                "the protocol has no setting `{name}`: declare it with `setting` before `always_drawn`"
+            ),
+        }
         self
     }
 }

@@ -177,13 +177,20 @@ pub struct LogJudge {
     /// The incarnation of each node, and the first line since its program started.
     starts: BTreeMap<NodeId, (Incarnation, usize)>,
     healed: Option<Instant>,
+    waives_deadlines: bool,
 }
 
 impl LogJudge {
     /// Starts to judge a run.
     pub fn new(judges: &Judges) -> Self {
         let rules = judges.0.iter().map(|(name, rule)| (*name, rule.clone(), RuleState::default())).collect();
-        LogJudge { rules, log: RunLog::default(), starts: BTreeMap::new(), healed: None }
+        LogJudge {
+            rules,
+            log: RunLog::default(),
+            starts: BTreeMap::new(),
+            healed: None,
+            waives_deadlines: false,
+        }
     }
 
     /// Judges the next line.
@@ -238,6 +245,10 @@ impl LogJudge {
 
     pub(crate) fn set_impaired(&mut self, nodes: PeerSet) {
         self.log.impaired = nodes;
+    }
+
+    pub(crate) fn waive_deadlines(&mut self) {
+        self.waives_deadlines = true;
     }
 
     /// Notes that all faults have ended.
@@ -343,6 +354,9 @@ impl LogJudge {
     }
 
     fn missed_deadlines(&self, now: Instant) -> Vec<FailureRecord> {
+        if self.waives_deadlines {
+            return Vec::new();
+        }
         let missed = |name: &str, what: String| FailureRecord {
             class: FailureClass::Deadline,
             ..FailureRecord::new(name, what)

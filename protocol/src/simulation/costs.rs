@@ -1,6 +1,7 @@
 //! Measures what the requests of a run cost, and compares that with the protocol's budget.
 
 use super::phases::RunPhases;
+use super::slow_settings::TimeDependence;
 use super::{SimulationSpec, nanos};
 use crate::Protocol;
 use seedfast_harness::__private::time_stretch;
@@ -9,6 +10,9 @@ use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
 use seedfast_typed::TypedService;
 use std::time::Duration;
+
+const LATENCY: &str = "latency";
+const PAUSE: &str = "pause";
 
 /// Limits on the costs of each seed. A campaign reports the costs of its worst seeds, from which you can choose them.
 ///
@@ -120,6 +124,11 @@ impl RequestMeter {
     }
 }
 
+/// Returns how an exceeded budget depends on time.
+pub(super) fn time_dependence(failure: &FailureRecord) -> Option<TimeDependence> {
+    matches!(failure.identity.rule.as_str(), LATENCY | PAUSE).then_some(TimeDependence::Deadline)
+}
+
 /// The rules for the costs of a run, and its result.
 #[derive(Clone, Default)]
 pub(super) struct CostJudge {
@@ -188,8 +197,8 @@ impl CostJudge {
             }
         }
         for (name, subject, time, max) in [
-            ("latency", "a request took", costs.longest_latency, latency),
-            ("pause", "no request completed for", costs.longest_pause, pause),
+            (LATENCY, "a request took", costs.longest_latency, latency),
+            (PAUSE, "no request completed for", costs.longest_pause, pause),
         ] {
             if let Some(max) = max.filter(|max| time > *max) {
                 let [time, max] = [time, max].map(Duration::from_nanos);

@@ -22,6 +22,8 @@ mod scenario;
 mod scene;
 mod settings;
 mod sizes;
+mod slow_settings;
+mod verdict;
 mod watched;
 mod workload;
 

@@ -56,6 +56,8 @@ pub(super) struct RunPhases {
     pub(super) is_full_stack: bool,
     /// The time after the faults that no deadline counts: for connections, backoffs, and the timers of deployed settings.
     pub(super) grace: Nanos,
+    /// The further time before the final reads, in a control run for slow settings.
+    pub(super) final_wait: Nanos,
     pub(super) device_size: u64,
     pub(super) awaits_failover: bool,
     pub(super) paces_requests: bool,
@@ -84,7 +86,8 @@ impl RunPhases {
         RunPhases {
             window,
             is_full_stack,
-            grace: reconnection + time(PlanKey::GraceMillis).unwrap_or_default(),
+            grace: reconnection + time(PlanKey::GraceMillis).unwrap_or_default() + spec.pins.final_wait,
+            final_wait: spec.pins.final_wait,
             operations_factor: plan.get(&PlanKey::OperationsFactor).unwrap_or(1).clamp(1, LONG_FACTOR),
             timeout,
             recovery: spec.recovery.unwrap_or(recovery),

@@ -10,7 +10,7 @@ use super::members::DecidedMembers;
 use super::messaging::{SHORTEST_LINK_TIMEOUT, faulty_link_timeout};
 use super::nodes::RunningNodes;
 use super::phases::{PINNED, RunPhases};
-use super::scene::ProtocolScene;
+use super::scene::{ProtocolScene, extension};
 use crate::{NodeConfig, NodeOrigin, Protocol};
 use seedfast_boundary::{Geometry, Media, NodeId, PeerSet};
 use seedfast_harness::__private::{FaultBudget, ProcessSpec, ProtocolSearch, add_clients};
@@ -280,6 +280,8 @@ impl<S> Protocol<S> {
                 self.operator_changes_members() && !self.definition.recovers_lost_data,
             ),
             recovery: phases.recovery,
+            extension: extension(&phases),
+            slow_settings: self.slow_settings(plan, seed, phases.recovery),
             healed: None,
             failures: Vec::new(),
             costs: CostJudge::of_run(spec, &phases)?,

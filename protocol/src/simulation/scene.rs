@@ -1,4 +1,4 @@
-//! One run of a protocol: connects its nodes, clients and judges to the world, and decides when the run is over.
+//! One run of a protocol: connects its nodes, clients and judges to the world. `verdict` decides whether it has failed.
 
 use super::assumptions::RecoveringNodes;
 use super::clients::SimulatedClients;
@@ -8,10 +8,13 @@ use super::full_stack::{ClientLinks, StackNode};
 use super::messaging::change_link_timeout;
 use super::nodes::{RunningNodes, TYPED_EVENT};
 use super::operator::OperatedCluster;
+use super::phases::RunPhases;
+use super::slow_settings::SlowSettings;
 use super::watched::WatchedProcess;
 use crate::definition::ProtocolDefinition;
-use crate::{NodeConfig, NodeOrigin};
+use crate::{Edition, NodeConfig, NodeOrigin};
 use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
+use seedfast_campaign::__private::add_note;
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
 use seedfast_sim::__private::{
     FailureRecord, NodeTraffic, OperatorWork, ProcessHost, RunFault, StormThreshold,
@@ -24,8 +27,11 @@ use seedfast_sim::{
 use seedfast_typed::__private::LINK_TIMEOUT;
 use std::rc::Rc;
 
-/// The step by which a run is extended while its clients or its judges are not done.
-const EXTENSION: Duration = Duration::from_millis(100);
+/// Returns the step by which a run is extended while its clients or its judges are not done.
+pub(super) fn extension(phases: &RunPhases) -> Duration {
+    // A control run may wait for days.
+    Duration::from_millis(100).max(Duration::from_nanos(phases.final_wait / 8))
+}
 
 pub(super) struct ProtocolScene {
     pub(super) observer: ProcessObserver,
@@ -50,6 +56,9 @@ pub(super) struct ProtocolScene {
     /// What no seed tests for lack of a declaration.
     pub(super) untested: Option<String>,
     pub(super) recovery: Nanos,
+    pub(super) extension: Duration,
+    /// Present if a deployed value is outside of the simulated range of its setting.
+    pub(super) slow_settings: Option<SlowSettings>,
     pub(super) healed: Option<Instant>,
     pub(super) failures: Vec<FailureRecord>,
     pub(super) costs: CostJudge,
@@ -61,7 +70,7 @@ impl ProtocolScene {
     }
 
     /// Shows the judges which nodes need not keep up.
-    fn excuse_impaired(&mut self) {
+    pub(super) fn excuse_impaired(&mut self) {
         let destroyed = self.operated.as_ref().map(OperatedCluster::destroyed).unwrap_or_default();
         let impaired = self.budget.impaired().all.or(destroyed);
         self.running.impaired.set(impaired);
@@ -72,87 +81,13 @@ impl ProtocolScene {
     }
 
     /// Returns the impaired nodes, and those that may wait for them to recover their data.
-    fn excused(&self) -> PeerSet {
+    pub(super) fn excused(&self) -> PeerSet {
         let waiting = self.operated.as_ref().map(OperatedCluster::unable_to_recover).unwrap_or_default();
         self.running.impaired.get().or(waiting)
     }
 
     fn all_nodes(&self) -> PeerSet {
         self.running.decided.borrow().all_nodes()
-    }
-
-    /// Returns what has failed within a turn.
-    fn verdict_of_turns(&mut self) -> Result<(), Violation> {
-        match self.running.failure.get() {
-            Some(failure) => self.fail(Some(failure.clone())),
-            None => Ok(()),
-        }
-    }
-
-    /// Returns what the run still waits for after the faults, as the failure that it is if the wait is in vain.
-    fn outstanding(&mut self) -> Option<FailureRecord> {
-        self.healed.filter(|_| !self.running.is_cut_short())?;
-        let recovery = std::time::Duration::from_nanos(self.recovery);
-        let impaired: Vec<String> = self.running.impaired.get().iter().map(|node| node.to_string()).collect();
-        let causes = self.budget.describe_lasting().map(|causes| format!(" ({causes})")).unwrap_or_default();
-        let lasting =
-            (!impaired.is_empty()).then(|| format!("with only {} impaired{causes}", impaired.join(" and ")));
-        let faults = lasting.as_deref().unwrap_or("without any fault");
-        if let Some(failure) =
-            self.operated.as_ref().and_then(|cluster| cluster.outstanding(recovery, faults))
-        {
-            return Some(failure);
-        }
-        if let Some(what) = self
-            .clients
-            .as_ref()
-            .filter(|clients| !clients.is_idle())
-            .and_then(|clients| clients.unfinished())
-        {
-            let nodes = match self.running.members().len() {
-                1 => "the node".to_owned(),
-                count => format!("the cluster of {count} nodes"),
-            };
-
-            let mut what = format!("{nodes} stalled for {recovery:?} {faults}: {what}");
-            if !self.running.has_written() {
-                what +=
-                    "; no node has written to its device (a log needs `open` in `start`, and every input)";
-            }
-            return Some(FailureRecord::new("progress", what));
-        }
-        if self.running.is_any_starting() {
-            return Some(FailureRecord::new(
-                "progress",
-                format!("a node is still starting after {recovery:?}"),
-            ));
-        }
-        let mut state = self.running.state();
-        state.impaired = self.excused();
-        let mut failure = self
-            .running
-            .judges
-            .borrow_mut()
-            .iter_mut()
-            .find_map(|judge| judge.check(&state.was_read, |judge| judge.converged(&state)))?;
-        let calm =
-            lasting.map_or("without faults or requests".to_owned(), |faults| faults + " and no requests");
-        failure.what = format!("after {recovery:?} {calm}, {}", failure.what);
-        Some(failure)
-    }
-
-    /// Records a failure with the state of the nodes. That is no part of the trace, so a user can add to it.
-    fn fail(&mut self, failure: Option<FailureRecord>) -> Result<(), Violation> {
-        if let Some(failure) = failure.filter(|_| self.failures.is_empty()) {
-            let mut remark = self.running.state().describe() + &self.running.decided.borrow().describe();
-            if let Some((from, to)) = self.running.inner.borrow().overflow {
-                remark += &format!(
-                    "\nthe queue from {from} to {to} was full and has dropped messages: see `cx.room_towards`"
-                );
-            }
-            self.failures.push(FailureRecord { remark, ..failure });
-        }
-        FailureRecord::verdict(&self.failures)
     }
 }
 
@@ -237,7 +172,8 @@ impl Scene for ProtocolScene {
             if self.has_line_judges && (self.operated.is_some() || self.definition.changes_members) {
                 self.excuse_impaired();
             }
-            self.failures.extend(self.observer.observe(seen));
+            let failures = self.judge_line(seen);
+            self.failures.extend(failures);
             return FailureRecord::verdict(&self.failures);
         }
         if !self.is_full_stack() {
@@ -375,7 +311,7 @@ impl Scene for ProtocolScene {
         let last_progress = of_clients.max(self.operated.as_ref().map_or(0, OperatedCluster::last_progress));
         let settled = self.healed?.as_nanos() + self.observer.grace;
         let deadline = Instant::from_nanos(settled.max(last_progress) + self.recovery);
-        self.outstanding().map(|_| deadline.min(at + EXTENSION))
+        self.outstanding().map(|_| deadline.min(at + self.extension))
     }
 
     fn progress(&self) -> Progress {
@@ -398,30 +334,7 @@ impl Scene for ProtocolScene {
     }
 
     fn finish(&mut self, at: Instant) -> Result<(), Violation> {
-        FailureRecord::verdict(&self.failures)?;
-        self.verdict_of_turns()?;
-        // Safety comes first, because a lost write often stalls the final reads too.
-        if let Some(clients) = &mut self.clients {
-            self.failures = clients.judge();
-        }
-        if self.running.is_cut_short() {
-            return FailureRecord::verdict(&self.failures);
-        }
-        if let Some((node, why)) = self.healed.and(self.running.restart_loop()) {
-            let mut failure = FailureRecord::new(
-                "restart loop",
-                format!("{node} halts again and again without any fault: {why}"),
-            );
-            failure.identity.error = why;
-            self.failures.push(failure);
-        }
-        self.excuse_impaired();
-        self.failures.extend(self.observer.final_failures());
-        let outstanding = self.outstanding();
-        self.fail(outstanding)?;
-        self.failures =
-            self.costs.finish(at.as_nanos(), self.clients.as_mut().map(|clients| clients.meter()));
-        FailureRecord::verdict(&self.failures)
+        self.judge_end(at)
     }
 
     fn take_failures(&mut self) -> Vec<FailureRecord> {
@@ -439,6 +352,8 @@ impl Scene for ProtocolScene {
             evidence.of("full stack").count(unit, 1);
         }
         match &self.clients {
+            // Their checker has counted the late writes as lost.
+            Some(_) if self.was_too_slow() => {}
             Some(clients) => evidence.merge(clients.evidence()),
             None if judges.is_empty() && !self.has_line_judges => {
                 let doubt =
@@ -449,7 +364,13 @@ impl Scene for ProtocolScene {
         }
         self.budget.evidence(evidence);
         if let Some(cluster) = &self.operated {
-            cluster.evidence(evidence);
+            cluster.evidence(&self.definition, evidence);
+        }
+        if let Some(slow) = &self.slow_settings {
+            slow.evidence(evidence);
+        }
+        if self.definition.edition.is_none() {
+            add_note(evidence, "edition", &Edition::advice());
         }
         if let Some(line) = &self.untested {
             evidence.set_untested(line.clone());

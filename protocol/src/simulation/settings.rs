@@ -1,12 +1,15 @@
 //! The values of a protocol's settings in a seed: drawn from their ranges, as deployed, or pinned with `--set`.
 
 use super::phases::TIMEOUTS_PER_RECOVERY;
+use super::slow_settings::{OutlyingValue, SlowSettings};
 use crate::Protocol;
+use crate::definition::ProtocolSetting;
 use seedfast_harness::__private::SettingRanges;
 use seedfast_harness::sampler::{Draws, MILLI};
 use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::Nanos;
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// The share of the seeds in which all settings have their deployed values. A mixture with drawn ones could break a
 /// relation that both keep, as between a heartbeat and a timeout.
@@ -15,21 +18,52 @@ const DEPLOYED_PERCENT: u64 = 25;
 /// The settings that seeds do not draw.
 #[derive(Default)]
 pub(super) struct PinnedSettings {
-    values: BTreeMap<&'static str, u64>,
+    pub(super) values: BTreeMap<&'static str, u64>,
+    /// The further time that a control run gives slow values before its final checks.
+    pub(super) final_wait: Nanos,
     /// The name of the scenario with its `--set`. Draws keep the plain name, so a seed keeps its faults.
     pub(super) name: Option<&'static str>,
     /// The protocol with all other settings pinned to their deployed values. It has its own timers.
-    deployed: OnceLock<Box<Protocol<()>>>,
+    deployed: OnceLock<Arc<Protocol<()>>>,
 }
 
 // A copy of a protocol may be changed further.
 impl Clone for PinnedSettings {
     fn clone(&self) -> Self {
-        PinnedSettings { values: self.values.clone(), name: self.name, deployed: OnceLock::new() }
+        PinnedSettings { values: self.values.clone(), deployed: OnceLock::new(), ..*self }
     }
 }
 
+fn is_deployed(plan: &RunPlan) -> bool {
+    plan.get(&PlanKey::DeployedSettings).is_some_and(|number| number > 0)
+}
+
 impl<S> Protocol<S> {
+    /// Returns the settings that some seeds give their deployed values.
+    fn deployable_settings(&self) -> impl Iterator<Item = (&'static str, &ProtocolSetting)> {
+        let all = self.definition.settings.iter().map(|(name, setting)| (*name, setting));
+        all.filter(|(name, setting)| {
+            !setting.is_always_drawn && !self.simulation.pins.values.contains_key(name)
+        })
+    }
+
+    /// Prepares the control runs of a run, if some of its values are outside of their simulated ranges.
+    pub(super) fn slow_settings(&self, plan: &RunPlan, seed: u64, recovery: Nanos) -> Option<SlowSettings> {
+        // The script of a directed test was written for the values that it has.
+        if !is_deployed(plan) || plan.has(&PlanKey::Directed) {
+            return None;
+        }
+        let mut outlying = BTreeMap::new();
+        for (name, ProtocolSetting { default, simulated, .. }) in self.deployable_settings() {
+            if !simulated.contains(default) {
+                let nearest = *default.clamp(simulated.start(), simulated.end());
+                outlying.insert(name, OutlyingValue { deployed: *default, nearest });
+            }
+        }
+        (!outlying.is_empty())
+            .then(|| SlowSettings::new(self.deployed().clone(), plan, seed, recovery, outlying))
+    }
+
     /// Returns the ranges from which seeds draw.
     pub(super) fn setting_ranges(&self) -> SettingRanges {
         self.definition.settings.iter().map(|(name, setting)| (*name, setting.simulated.clone())).collect()
@@ -37,9 +71,9 @@ impl<S> Protocol<S> {
 
     /// Returns what the nodes of a run get. Deployed values are part of the program, so a bundle follows their correction.
     pub(super) fn setting_values(&self, plan: &RunPlan) -> BTreeMap<String, u64> {
-        let is_deployed = plan.get(&PlanKey::DeployedSettings).is_some_and(|number| number > 0);
         let values = self.definition.settings.iter().map(|(name, setting)| {
-            let drawn = plan.get(&PlanKey::named(name)).filter(|_| !is_deployed);
+            let drawn =
+                plan.get(&PlanKey::named(name)).filter(|_| setting.is_always_drawn || !is_deployed(plan));
             let pinned = self.simulation.pins.values.get(name).copied();
             ((*name).to_owned(), pinned.or(drawn).unwrap_or(setting.default))
         });
@@ -48,10 +82,7 @@ impl<S> Protocol<S> {
 
     /// Draws the faults of a seed, if it has the deployed settings.
     pub(super) fn deployed_plan(&self, draws: &Draws, seed: u64) -> Option<RunPlan> {
-        let pins = &self.simulation.pins;
-        if pins.values.len() == self.definition.settings.len()
-            || !draws.of("deployed").percent(DEPLOYED_PERCENT)
-        {
+        if self.deployable_settings().next().is_none() || !draws.of("deployed").percent(DEPLOYED_PERCENT) {
             return None;
         }
 
@@ -60,14 +91,14 @@ impl<S> Protocol<S> {
         Some(plan)
     }
 
-    /// Returns the protocol with the deployed values of all settings that are not pinned.
-    pub(super) fn deployed(&self) -> &Protocol<()> {
+    /// Returns the protocol with the deployed values of all settings that can have them.
+    pub(super) fn deployed(&self) -> &Arc<Protocol<()>> {
         self.simulation.pins.deployed.get_or_init(|| {
             let mut deployed = self.retyped();
-            for (name, setting) in &self.definition.settings {
-                deployed.simulation.pins.values.entry(name).or_insert(setting.default);
+            for (name, setting) in self.deployable_settings() {
+                deployed.simulation.pins.values.insert(name, setting.default);
             }
-            Box::new(deployed)
+            Arc::new(deployed)
         })
     }
 

@@ -5,10 +5,11 @@ mod node;
 mod simulation;
 
 use node::RegisterNode;
+use seedfast::Edition;
 use seedfast::prelude::*;
 
 fn protocol() -> Protocol<RegisterNode> {
-    Protocol::new("@NAME@", 3, |_| RegisterNode::default())
+    Protocol::new("@NAME@", 3, |_| RegisterNode::default()).edition(Edition::Second)
 }
 
 fn main() -> ExitCode {

@@ -3,11 +3,13 @@
 use raft::Raft;
 use raft::StoreRequest::{AddNode, Cas, Get, Put, RemoveNode};
 use raft::simulation::returned;
+use seedfast::Edition;
 use seedfast::prelude::*;
 
 #[expect(dead_code, reason = "the example's own `main` runs the same declarations")]
 fn main() -> ExitCode {
     Protocol::new("raft", 3, Raft::new)
+        .edition(Edition::Second)
         .setting("max-batch", 1024, 1..=16)
         .setting("max-part", 8192, 1..=3)
         .clients(3, ClientWorkload::cas_registers(Put, Get, Cas, returned))

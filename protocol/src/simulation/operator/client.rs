@@ -113,6 +113,8 @@ pub(super) struct OperatorClient {
     /// When it last began or completed a change.
     pub(super) last_progress: Nanos,
     pub(super) counts: OperatorCounts,
+    /// Its first request that needs no administrator's password, in words.
+    pub(super) ordinary_request: Option<String>,
 }
 
 impl OperatorTask {
@@ -142,6 +144,7 @@ impl OperatorClient {
             last_sequence: FIRST_SEQUENCE,
             last_progress: 0,
             counts: OperatorCounts::default(),
+            ordinary_request: None,
         }
     }
 
@@ -265,6 +268,9 @@ impl OperatorClient {
         let id = RequestId { client: MAX_NODES as u64 + self.counts.requests, sequence: 1 };
         self.counts.requests += 1;
         let request = self.spec.builder(purpose).expect("the step has been checked")(id, nodes);
+        if !request.is_administrative {
+            self.ordinary_request.get_or_insert_with(|| request.text.clone());
+        }
         let is_local = matches!(purpose, RequestPurpose::Action(_, ActionScope::Local));
         let servers = if is_local { PeerSet::one(task.server) } else { view.servers.with(task.server) };
         let may_repeat = request.is_idempotent || task.goal.awaited().is_some();

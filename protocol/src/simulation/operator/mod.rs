@@ -187,6 +187,7 @@ struct OperatorRequest {
     bytes: Buffer,
     text: String,
     is_idempotent: bool,
+    is_administrative: bool,
 }
 
 struct OperatorResponse {
@@ -244,6 +245,7 @@ impl<S: TypedService> Protocol<S> {
                 bytes: encode(&request, BufferMut::new()),
                 text: format!("{request:?}"),
                 is_idempotent: S::is_idempotent(&request),
+                is_administrative: S::is_administrative(&request),
             });
         let read: ResponseReader = Arc::new(move |bytes| {
             let (sequence, response) = decode::<(u64, S::Response)>(bytes).ok()?;

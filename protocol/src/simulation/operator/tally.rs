@@ -63,3 +63,14 @@ impl OperatorTally {
         }
     }
 }
+
+/// Warns if the operator has sent a request that real nodes accept from every client.
+pub(super) fn warn_of_ordinary_request(client: &OperatorClient, evidence: &mut Evidence) {
+    if let Some(request) = &client.ordinary_request {
+        let doubt = Doubt::new(
+            "any password may send one of its requests",
+            "return true for it from `TypedService::is_administrative`",
+        );
+        evidence.of(OPERATOR).warn("not-administrative", doubt.with_example(request));
+    }
+}

@@ -17,6 +17,7 @@ pub(super) use source::{NextRequest, OperationLog, POLL, RequestEnd, RequestSour
 
 use super::clients::ClientsSetup;
 use super::phases::RunPhases;
+use super::slow_settings::TimeDependence;
 use seedfast_harness::__private::time_stretch;
 use seedfast_harness::checkers::ConsistencyModel;
 use seedfast_harness::workloads::ReadyWorkload;
@@ -122,10 +123,21 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     /// Returns the settings of one run.
     pub(super) fn settings_for(&self, phases: &RunPhases) -> ReadyWorkload {
         let stretch = |is_fixed| if is_fixed { 1 } else { time_stretch(phases.timeout) as u32 };
+        let final_read_after = self.settings.final_read_after * stretch(self.fixed.final_read_after);
         self.settings
             .operations(self.settings.operations * phases.operations_factor)
             .timeout(self.settings.timeout * stretch(self.fixed.timeout))
-            .final_read_after(self.settings.final_read_after * stretch(self.fixed.final_read_after))
+            .final_read_after(final_read_after + Duration::from_nanos(phases.final_wait))
+    }
+}
+
+/// Returns how a failure of a workload depends on time. `allows_local_writes` is that of the workload.
+pub(super) fn time_dependence(failure: &FailureRecord, allows_local_writes: bool) -> Option<TimeDependence> {
+    match failure.identity.invariant.as_str() {
+        steady::JUDGE => Some(TimeDependence::Deadline),
+        ready::DURABILITY => Some(TimeDependence::Missing),
+        // Such a model takes the final reads for the converged state.
+        _ => allows_local_writes.then_some(TimeDependence::Missing),
     }
 }
 

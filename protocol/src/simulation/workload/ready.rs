@@ -14,6 +14,8 @@ use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
 use std::sync::Arc;
 
+/// The judge that requires acknowledged writes in the final reads.
+pub(super) const DURABILITY: &str = "durability";
 /// The first pause after a final operation was in vain. It doubles at most five times.
 const SETBACK_PAUSE: Nanos = 20 * MILLI;
 /// The final reads count as progress up to this multiple of the operations. A queue that never empties is a stall.
@@ -245,7 +247,7 @@ impl<Q, R> RequestSource<Q, R> for ReadySource<Q, R> {
             .unwrap_or_else(|malformed| vec![FailureRecord::new("history", malformed.what)]);
         // A weak model permits a read that lacks a write, but not permanently.
         let lost = (0..self.clients.len()).find_map(|client| self.source.ending.lost_writes(client));
-        failures.extend(lost.map(|what| FailureRecord::new("durability", what)));
+        failures.extend(lost.map(|what| FailureRecord::new(DURABILITY, what)));
         failures
     }
 }

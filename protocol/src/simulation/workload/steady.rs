@@ -10,7 +10,7 @@ use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
 use std::time::Duration;
 
-const JUDGE: &str = "steady service";
+pub(super) const JUDGE: &str = "steady service";
 /// The number of requests within the protocol's timeout. One that is retried for longer than their distance is interrupted.
 const REQUESTS_PER_TIMEOUT: u64 = 8;
 /// The number of requests in a row that show a steady service.

@@ -3,8 +3,10 @@
 mod admission;
 
 use super::client::{OperatorClient, OperatorView};
-use super::tally::OperatorTally;
+use super::tally::{OperatorTally, warn_of_ordinary_request};
 use super::{ActionScope, OperatorSpec, RequestPurpose, RestoredCondition};
+use crate::definition::ProtocolDefinition;
+use crate::edition::ADMINISTRATIVE_REQUESTS;
 use crate::simulation::clients::ClientVerdict;
 use crate::simulation::members::listed;
 use crate::simulation::nodes::{NodePhase, RunningNodes};
@@ -236,8 +238,12 @@ impl OperatedCluster {
         })
     }
 
-    pub(in crate::simulation) fn evidence(&self, evidence: &mut Evidence) {
+    pub(in crate::simulation) fn evidence(&self, definition: &ProtocolDefinition, evidence: &mut Evidence) {
         let changes = self.rules.changes_members.then(|| self.running.decided.borrow().changes());
         self.tally.evidence(self.client.as_ref(), changes, evidence);
+        if let Some(client) = self.client.as_ref().filter(|_| definition.has_demand(&ADMINISTRATIVE_REQUESTS))
+        {
+            warn_of_ordinary_request(client, evidence);
+        }
     }
 }

@@ -1,0 +1,151 @@
+//! The verdict of a run: what it still waits for, its final checks, and the failures that slow settings excuse.
+
+use super::scene::ProtocolScene;
+use super::slow_settings::{SlowSettings, TimeDependence};
+use super::{costs, workload};
+use seedfast_boundary::Instant;
+use seedfast_sim::__private::{FailureClass, FailureRecord};
+use seedfast_sim::{Seen, Violation};
+
+impl ProtocolScene {
+    /// Returns what has failed within a turn.
+    pub(super) fn verdict_of_turns(&mut self) -> Result<(), Violation> {
+        match self.running.failure.get() {
+            Some(failure) => self.fail(Some(failure.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns what the run still waits for after the faults, as the failure that it is if the wait is in vain.
+    pub(super) fn outstanding(&mut self) -> Option<FailureRecord> {
+        self.healed.filter(|_| !self.running.is_cut_short())?;
+        let recovery = std::time::Duration::from_nanos(self.recovery);
+        let impaired: Vec<String> = self.running.impaired.get().iter().map(|node| node.to_string()).collect();
+        let causes = self.budget.describe_lasting().map(|causes| format!(" ({causes})")).unwrap_or_default();
+        let lasting =
+            (!impaired.is_empty()).then(|| format!("with only {} impaired{causes}", impaired.join(" and ")));
+        let faults = lasting.as_deref().unwrap_or("without any fault");
+        if let Some(failure) =
+            self.operated.as_ref().and_then(|cluster| cluster.outstanding(recovery, faults))
+        {
+            return Some(failure);
+        }
+        if let Some(what) = self
+            .clients
+            .as_ref()
+            .filter(|clients| !clients.is_idle())
+            .and_then(|clients| clients.unfinished())
+        {
+            let nodes = match self.running.members().len() {
+                1 => "the node".to_owned(),
+                count => format!("the cluster of {count} nodes"),
+            };
+
+            let mut what = format!("{nodes} stalled for {recovery:?} {faults}: {what}");
+            if !self.running.has_written() {
+                what +=
+                    "; no node has written to its device (a log needs `open` in `start`, and every input)";
+            }
+            return Some(FailureRecord::new("progress", what));
+        }
+        if self.running.is_any_starting() {
+            return Some(FailureRecord::new(
+                "progress",
+                format!("a node is still starting after {recovery:?}"),
+            ));
+        }
+        let mut state = self.running.state();
+        state.impaired = self.excused();
+        let mut failure = self
+            .running
+            .judges
+            .borrow_mut()
+            .iter_mut()
+            .find_map(|judge| judge.check(&state.was_read, |judge| judge.converged(&state)))?;
+        let calm =
+            lasting.map_or("without faults or requests".to_owned(), |faults| faults + " and no requests");
+        failure.what = format!("after {recovery:?} {calm}, {}", failure.what);
+        Some(failure)
+    }
+
+    /// Returns the failures that remain without those which only slow deployed settings have caused.
+    fn unexcused(
+        &mut self,
+        mut failures: Vec<FailureRecord>,
+        dependence: impl Fn(&FailureRecord) -> Option<TimeDependence>,
+    ) -> Vec<FailureRecord> {
+        if let Some(slow) = &mut self.slow_settings {
+            failures.retain(|failure| !dependence(failure).is_some_and(|way| slow.excuses(failure, way)));
+        }
+        failures
+    }
+
+    pub(super) fn was_too_slow(&self) -> bool {
+        self.slow_settings.as_ref().is_some_and(SlowSettings::has_excused)
+    }
+
+    /// Judges a logged line, and the deadlines that have passed before it.
+    pub(super) fn judge_line(&mut self, seen: Seen<'_>) -> Vec<FailureRecord> {
+        let failures = self.observer.observe(seen);
+        if !failures.iter().any(|failure| failure.class == FailureClass::Deadline) {
+            return failures;
+        }
+        let failures = self.unexcused(failures, |_| Some(TimeDependence::Deadline));
+        if failures.is_empty() { self.observer.waive_deadlines(seen) } else { failures }
+    }
+
+    /// Records a failure with the state of the nodes. That is no part of the trace, so a user can add to it.
+    pub(super) fn fail(&mut self, failure: Option<FailureRecord>) -> Result<(), Violation> {
+        if let Some(failure) = failure.filter(|_| self.failures.is_empty()) {
+            let mut remark = self.running.state().describe() + &self.running.decided.borrow().describe();
+            if let Some((from, to)) = self.running.inner.borrow().overflow {
+                remark += &format!(
+                    "\nthe queue from {from} to {to} was full and has dropped messages: see `cx.room_towards`"
+                );
+            }
+            self.failures.push(FailureRecord { remark, ..failure });
+        }
+        FailureRecord::verdict(&self.failures)
+    }
+
+    /// Makes the final checks.
+    pub(super) fn judge_end(&mut self, at: Instant) -> Result<(), Violation> {
+        FailureRecord::verdict(&self.failures)?;
+        self.verdict_of_turns()?;
+        // Safety comes first, because a lost write often stalls the final reads too.
+        if let Some(clients) = &mut self.clients {
+            let allows_local_writes = clients.allows_local_writes();
+            let failures = clients.judge();
+            self.failures =
+                self.unexcused(failures, |failure| workload::time_dependence(failure, allows_local_writes));
+        }
+        if self.running.is_cut_short() {
+            return FailureRecord::verdict(&self.failures);
+        }
+        if let Some((node, why)) = self.healed.and(self.running.restart_loop()) {
+            let mut failure = FailureRecord::new(
+                "restart loop",
+                format!("{node} halts again and again without any fault: {why}"),
+            );
+            failure.identity.error = why;
+            self.failures.push(failure);
+        }
+        self.excuse_impaired();
+        let of_lines = self.unexcused(self.observer.final_failures(), |failure| match failure.class {
+            FailureClass::Deadline => Some(TimeDependence::Deadline),
+            _ => Some(TimeDependence::Missing),
+        });
+        self.failures.extend(of_lines);
+        FailureRecord::verdict(&self.failures)?;
+
+        let outstanding = self.outstanding().into_iter().collect();
+        let outstanding = self.unexcused(outstanding, |_| Some(TimeDependence::Deadline)).pop();
+        self.fail(outstanding)?;
+
+        // The heartbeats of a run that has waited in vain are no cost of its requests.
+        self.costs.is_left_out |= self.was_too_slow();
+        let exceeded = self.costs.finish(at.as_nanos(), self.clients.as_mut().map(|clients| clients.meter()));
+        self.failures = self.unexcused(exceeded, costs::time_dependence);
+        FailureRecord::verdict(&self.failures)
+    }
+}
