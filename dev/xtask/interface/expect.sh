@@ -29,6 +29,12 @@ ends_with() {
     tail -n 1 stdout | grep -Eq -e "$1" || fail "end with a line like $1"
 }
 
+# holds PROGRAM SEEDS: a correct program raises no alarm and no warning.
+holds() {
+    exits 0 "$1" run --seeds "0..$2" --strict --no-shrink
+    ends_with '^HELD'
+}
+
 # eventually COMMAND..: it succeeds within a minute.
 eventually() {
     command=$*
@@ -65,6 +71,22 @@ stop_all() {
         [ ! -e "$file" ] || stop "${file%.server}"
     done
 }
+
+# serve PROGRAM ID..: starts nodes of a protocol on the directories PROGRAM/ID.
+serve() {
+    program=$1
+    shift
+    cluster=$(for id; do member "$id"; done | paste -s -d ,)
+    for id; do
+        start "$program$id" "$program" serve --data "$program/$id" --cluster "$cluster"
+    done
+}
+# responds REQUEST RESPONSE: the nodes of the last `serve` do.
+responds() {
+    eventually "$program" call --cluster "$cluster" "$1"
+    [ "$(cat stdout)" = "$2" ] || fail "print $2"
+}
+
 trap stop_all EXIT
 trap 'exit 2' INT TERM
 

@@ -1,21 +1,6 @@
 # Raft and CRAQ, built from the sources of this release, open the data that they have stored with it.
 tar -xzf examples.tar.gz
 
-# serve PROGRAM ID..
-serve() {
-    program=$1
-    shift
-    cluster=$(for id; do member "$id"; done | paste -s -d ,)
-    for id; do
-        start "$program$id" "$program" serve --data "$program/$id" --cluster "$cluster"
-    done
-}
-# responds REQUEST RESPONSE
-responds() {
-    eventually "$program" call --cluster "$cluster" "$1"
-    [ "$(cat stdout)" = "$2" ] || fail "print $2"
-}
-
 serve raft 0 1 2
 responds 'Get(1)' 'Value(Some(5))'
 responds 'Get(2)' 'Value(Some(7))'
@@ -29,8 +14,3 @@ responds 'Read("shape")' 'Value(Some("round"))'
 responds 'Write("colour", "green")' Written
 responds 'Read("colour")' 'Value(Some("green"))'
 stop_all
-
-exits 0 raft run --seeds 0..2 --jobs 1
-prints '^HELD'
-exits 0 craq run --seeds 0..2 --jobs 1
-prints '^HELD'

@@ -5,7 +5,7 @@ use super::crates::{Crates, each, text};
 use super::exceptions::Exceptions;
 use super::features::LeanBuild;
 use super::listing::ItemListing;
-use super::{RELEASES, differences, file, json, none};
+use super::{RELEASES, differences, file, json, none, preludes};
 use crate::{TaskResult, cannot, shell};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -154,6 +154,11 @@ pub(super) fn check() -> TaskResult {
     none(
         &problems,
         "programs of these releases would not compile; dev/xtask/interface/README.md has the remedies",
+    )?;
+    let released = released(RELEASES[RELEASES.len() - 1].version)?;
+    none(
+        &preludes::additions(&released, &tree.listing(&released)),
+        "a prelude never grows, because a new name may clash with one of a program; export these only by their paths",
     )?;
     let notes = shell::read(&shell::root().join("docs/simulating/upgrading.md"))?;
     none(

@@ -10,6 +10,7 @@ mod items;
 mod linked;
 mod listing;
 mod names;
+mod preludes;
 mod programs;
 mod scripts;
 mod server;
@@ -36,13 +37,14 @@ impl Release {
 }
 
 /// The releases, from the oldest. Each has its listings in `dev/xtask/interface/`.
-pub(crate) const RELEASES: [Release; 6] = [
+pub(crate) const RELEASES: [Release; 7] = [
     Release { version: "0.1.0", commit: "edcd701" },
     Release { version: "0.1.1", commit: "29cd609" },
     Release { version: "0.1.2", commit: "057c2a2" },
     Release { version: "0.1.3", commit: "26a0dbd" },
     Release { version: "0.1.4", commit: "5f68f71" },
     Release { version: "0.1.5", commit: "fef672f" },
+    Release { version: "0.1.6", commit: "7cc20a7" },
 ];
 
 /// A check: its name and its function.

@@ -15,7 +15,8 @@ pub(super) fn check(binaries: &Path) -> TaskResult {
     let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap_or_default());
     let linker = ProgramLinker::new()?;
     for release in &RELEASES {
-        let path = format!("{}:{path}", linker.build(release)?.display());
+        let Some(programs) = linker.build(release)? else { continue };
+        let path = format!("{}:{path}", programs.display());
         let folder = file(release.version);
         for script in lines::files(&folder, "sh") {
             let directory = scratch("scripts")?;
