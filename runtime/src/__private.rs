@@ -23,6 +23,12 @@ pub fn protocol_clients(limits: Limits) -> Clients {
     Clients::with_forecast(resident_limits(limits))
 }
 
+/// Makes a protocol's pending requests count against their windows however long they wait. The traces of the bundles
+/// of 0.1.6 depend on that.
+pub fn disable_parking(clients: &Clients) {
+    clients.disable_parking();
+}
+
 /// Whether all connections together have so many requests in progress that a front end should parse few ahead.
 pub fn is_crowded(connection: &Connection) -> bool {
     connection.is_crowded()

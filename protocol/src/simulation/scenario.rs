@@ -3,7 +3,7 @@
 use super::clients::ClientsSetup;
 use super::costs::CostJudge;
 use super::directed::ScriptInbox;
-use super::full_stack::ClientLinks;
+use super::full_stack::{ClientLinks, WITH_PARKING};
 use super::host::LibraryHost;
 use super::judges::RunningJudge;
 use super::members::DecidedMembers;
@@ -226,6 +226,7 @@ impl<S> Protocol<S> {
         ));
         running.inner.borrow_mut().max_message_delay =
             spec.max_message_delays.iter().copied().min().map(super::nanos);
+        running.inner.borrow_mut().parks_requests = number(plan, PlanKey::FullStack) >= WITH_PARKING;
         let linked_clients = if phases.is_full_stack { plan.schedule().clients } else { 0 };
         let operated = self.operated_cluster(plan, phases, &running)?;
         let operator = operated.as_ref().and_then(|cluster| cluster.client_id());

@@ -25,6 +25,7 @@ mod recording;
 mod tokio_client;
 #[cfg(feature = "serve")]
 mod types;
+mod waiters;
 #[cfg(feature = "serve")]
 mod wire;
 #[cfg(all(feature = "serve", feature = "recordings"))]

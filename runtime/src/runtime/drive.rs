@@ -221,7 +221,8 @@ impl<R: Runtime> Drive<'_, R> {
     /// Collects client requests as far as the process has room. Room becomes available only through an input, after
     /// which this is called again. Requests that find no room for too long are passed on, to be refused.
     fn poll_clients(&mut self, cx: &mut Context<'_>, process: &(impl Process + ?Sized), clients: &Clients) {
-        if self.shut.is_some() {
+        // A forecast of responses needs the time at which each request is passed on.
+        if self.shut.is_some() || self.responses.is_some() {
             clients.stop_waiting(self.runtime.now().monotonic);
         }
         let response_size = |group, request: &[u8]| process.response_size(group, request);

@@ -27,6 +27,8 @@ use seedfast_typed::TypedService;
 
 const PEER_PORT: u16 = 7300;
 const CLIENT_PORT: u16 = 8300;
+/// The value of [`PlanKey::FullStack`] from which the front end parks requests that wait. The plans of 0.1.6 have 1.
+pub(super) const WITH_PARKING: u64 = 2;
 /// The default share of the seeds. Each takes several times as long as one of the fast world.
 const DEFAULT_PERCENT: u64 = 5;
 /// The share of them whose disks have sectors of 4 KiB.
@@ -64,7 +66,7 @@ impl<S> Protocol<S> {
         if !draw.percent(spec.full_stack_percent.unwrap_or(usual)) {
             return;
         }
-        plan.set(PlanKey::FullStack, 1);
+        plan.set(PlanKey::FullStack, WITH_PARKING);
         // A user's size or format of a device was chosen for the usual sectors.
         let has_own_devices = spec.device_size.is_some()
             || self.definition.groups.iter().any(|group| group.formatter.is_some());

@@ -7,7 +7,7 @@ use crate::stack::{self, ClientFrontEnd, NodeRoster, greeting};
 use seedfast_boundary::__private::{QueueRelease, described_writes, is_describing};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Input, Instant, Kind, Now, Outbox, Output, Process, Start};
-use seedfast_runtime::__private::{open_without_registry, queue_overflows};
+use seedfast_runtime::__private::{disable_parking, open_without_registry, queue_overflows};
 use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, drive};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept, clients};
 use seedfast_runtime::transport::{Limits, MeshView};
@@ -88,6 +88,9 @@ async fn serve(
     stack::join(&runtime, &endpoint, roster.members().without(node)).await;
 
     let front_end = ClientFrontEnd::new(clients::Limits::SHIPPED.patience);
+    if !protocol.nodes.inner.borrow().parks_requests {
+        disable_parking(&front_end.clients);
+    }
     let start = Start { incarnation, ..drive::start(&runtime, cluster, node, &endpoint, &devices) };
     let mut process = JudgedProcess { protocol, descriptions, mesh: endpoint.watch(), roster };
     let mut ports = Ports { endpoint, devices, clients: front_end.clients.clone(), stop: Stop::default() };

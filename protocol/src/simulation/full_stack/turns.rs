@@ -18,6 +18,8 @@ pub(crate) struct InnerTurns {
     pub(crate) max_message_delay: Option<Nanos>,
     /// A sender and a receiver between which a full queue has dropped a message.
     pub(crate) overflow: Option<(NodeId, NodeId)>,
+    /// Whether the front ends park requests that wait, as they have since 0.1.7.
+    pub(crate) parks_requests: bool,
     /// With a maximum delay: when each message was last sent, by its sender, its receiver and its hash.
     sent: BTreeMap<(NodeId, NodeId, u64), Instant>,
     turns: u64,

@@ -6,10 +6,13 @@
 //! it is in use, and shrinks at once to as many responses of the last size as fit the budget. Kinds are
 //! independent; the limits of a turn and of a burst bound their sum.
 //!
-//! No request waits forever. A process may need further requests before it responds, so windows also open with time.
+//! [Parked](super::pending) requests do not count, because they may wait for any time, and even for a later request.
+//! If their responses exceed the limits, evictions bound the memory.
+//!
 //! Requests for large responses wait for clients to read, but if none does they pass, and cause evictions.
 
 use super::limits::is_large;
+use super::pending::PendingOfKind;
 use crate::time::{Duration, Instant};
 use alloc::collections::VecDeque;
 use alloc::vec;
@@ -17,7 +20,7 @@ use alloc::vec::Vec;
 
 /// The first window. That many responses of the maximum length fit into the total limit.
 const INITIAL_WINDOW: usize = 5;
-/// Interval at which the windows open while requests wait.
+/// Interval in which the time is counted while requests are held back.
 const PERIOD: Duration = Duration::from_millis(100);
 /// Number of such intervals for which requests wait until clients read.
 const READING_PERIODS: u32 = 10;
@@ -26,14 +29,18 @@ const READING_PERIODS: u32 = 10;
 pub(super) struct ForecastRequest {
     kind: u8,
     sequence: u64,
+    admitted_at: Instant,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct KindWindow {
-    /// Number of requests in the process.
-    pending: usize,
-    /// Maximum number of such requests.
+    pending: PendingOfKind,
+    /// Maximum number of requests in production.
     window: usize,
+    /// The number of the last poll in which the window held back a request.
+    held_back_in: u64,
+    /// Number of requests that were parked since the last response, while every poll held back others.
+    newly_parked: usize,
     /// The number of the period of the last response.
     responded_in: u64,
     /// Bytes of the largest recent response.
@@ -41,6 +48,12 @@ struct KindWindow {
 }
 
 impl KindWindow {
+    /// Without responses, as many requests may follow as were parked, so their number doubles with each timeout.
+    #[inline]
+    fn is_full(&self) -> bool {
+        self.pending.producing >= self.window.max(self.newly_parked)
+    }
+
     /// Sets the window to `wanted`, as far as responses of the recent size fit the budget.
     fn resize(&mut self, wanted: usize, budget: usize) {
         self.window = wanted.min(budget / self.largest.max(1)).max(1);
@@ -51,6 +64,13 @@ pub(super) struct ResponseForecast {
     /// The limit for the bytes that one kind reserves, and also for those that clients have not read.
     budget: usize,
     kinds: Vec<KindWindow>,
+    pub(super) parks_requests: bool,
+    /// The number and the time of the last poll, and the number of requests that all connections had in flight then.
+    poll: u64,
+    now: Instant,
+    in_flight: usize,
+    /// When parking makes room in a window that has held back a request in that poll.
+    next_parking: Option<Instant>,
     /// Number of periods that have begun.
     period: u64,
     /// Bytes of responses that clients have not read.
@@ -65,11 +85,16 @@ pub(super) struct ResponseForecast {
 impl ResponseForecast {
     pub(super) fn new(total: usize) -> Self {
         let budget = total.div_ceil(4);
-        let kind = KindWindow { pending: 0, window: INITIAL_WINDOW, responded_in: 0, largest: 0 };
+        let kind = KindWindow { window: INITIAL_WINDOW, ..KindWindow::default() };
         let kinds = vec![kind; 256];
         ResponseForecast {
             budget,
             kinds,
+            parks_requests: true,
+            poll: 0,
+            now: Instant::ZERO,
+            in_flight: 0,
+            next_parking: None,
             period: 0,
             unread: 0,
             unread_periods: 0,
@@ -81,25 +106,49 @@ impl ResponseForecast {
     /// Whether a request may be passed to the process now.
     #[inline]
     pub(super) fn admits(&mut self, request: &[u8]) -> bool {
-        let kind = &self.kinds[usize::from(kind_of(request))];
+        let index = usize::from(kind_of(request));
+        if self.parks_requests {
+            self.park(index);
+        }
+        let kind = &self.kinds[index];
         let awaits_readers =
             self.unread > self.budget && self.unread_periods < READING_PERIODS && is_large(kind.largest);
-        let admits = kind.pending < kind.window && !awaits_readers;
+        let admits = !kind.is_full() && !awaits_readers;
         self.has_held_back |= !admits;
         admits
+    }
+
+    /// Makes room in a window if it is full, or notes when that will be possible.
+    fn park(&mut self, index: usize) {
+        let kind = &mut self.kinds[index];
+        // Waiters that came earlier show nothing about the requests that come now.
+        let is_holding_back = kind.held_back_in + 1 >= self.poll;
+        if !is_holding_back {
+            kind.newly_parked = 0;
+        }
+        let count = if kind.is_full() { kind.pending.park_expired(self.now) } else { 0 };
+        if count > 0 {
+            kind.newly_parked += if is_holding_back { count } else { 0 };
+            // The requests that are held back may all be parked too.
+            kind.resize(kind.window.max(2 * self.in_flight), self.budget);
+        }
+        if kind.is_full() {
+            kind.held_back_in = self.poll;
+            self.next_parking = self.next_parking.into_iter().chain(kind.pending.next_expiry(self.now)).min();
+        }
     }
 
     /// Reserves room for the response to a request.
     #[inline]
     pub(super) fn reserve(&mut self, request: &[u8], sequence: u64) -> ForecastRequest {
-        self.kinds[usize::from(kind_of(request))].pending += 1;
-        ForecastRequest { kind: kind_of(request), sequence }
+        self.kinds[usize::from(kind_of(request))].pending.add(self.now);
+        ForecastRequest { kind: kind_of(request), sequence, admitted_at: self.now }
     }
 
     /// Releases that room.
     #[inline]
     pub(super) fn release(&mut self, request: ForecastRequest) {
-        self.kinds[usize::from(request.kind)].pending -= 1;
+        self.kinds[usize::from(request.kind)].pending.remove(request.admitted_at);
     }
 
     /// Learns from a response to one of the `pending` requests of a connection, and removes that request.
@@ -109,9 +158,11 @@ impl ResponseForecast {
         let Some(request) = pending.remove(place.unwrap_or(0)) else { return };
         let kind = &mut self.kinds[usize::from(request.kind)];
         kind.responded_in = self.period;
+        kind.newly_parked = 0;
+        kind.pending.note_response(request.admitted_at, self.now);
         kind.largest = response.len().max(kind.largest - kind.largest / 64);
         // Requests that come one at a time show nothing about a thousand at once.
-        let is_in_use = kind.pending > kind.window / 4;
+        let is_in_use = kind.pending.producing > kind.window / 4;
         if is_in_use || response.len().saturating_mul(kind.window) > self.budget {
             kind.resize(kind.window + 1, self.budget);
         }
@@ -130,26 +181,36 @@ impl ResponseForecast {
         has_room_again
     }
 
-    /// Returns when [`widen`](Self::widen) is due, if the last poll has held back a request.
+    /// Returns when [`advance`](Self::advance) is due, if the last poll has held back a request.
     pub(super) fn deadline(&mut self, now: impl Fn() -> Instant) -> Option<Instant> {
         let is_waiting = core::mem::take(&mut self.has_held_back);
         self.period += u64::from(is_waiting && self.deadline.is_none());
         self.deadline = is_waiting.then(|| self.deadline.unwrap_or_else(|| now() + PERIOD));
-        self.deadline
+        self.deadline.into_iter().chain(self.next_parking.take()).min()
     }
 
-    /// Opens the windows for the `in_flight` requests of all connections, if some have waited for a period.
-    pub(super) fn widen(&mut self, now: Instant, in_flight: usize) {
+    /// Begins a poll, at which all connections have `in_flight` requests.
+    pub(super) fn advance(&mut self, now: Instant, in_flight: usize) {
+        self.poll += 1;
+        self.now = now;
+        self.in_flight = in_flight;
         if self.deadline.take_if(|deadline| *deadline <= now).is_none() {
             return;
         }
         self.unread_periods += u32::from(self.unread > self.budget);
+        if !self.parks_requests {
+            self.widen();
+        }
+    }
+
+    /// Without parking: opens the windows that have had no response for a period.
+    fn widen(&mut self) {
         for kind in &mut self.kinds {
             // A process that responds is slow, and needs no further requests.
-            if kind.pending >= kind.window && kind.responded_in != self.period {
+            if kind.is_full() && kind.responded_in != self.period {
                 // The window only doubles, so that the responses after a short pause still fit into one turn.
                 kind.largest /= 2;
-                kind.resize(kind.window.max(2 * in_flight), self.budget);
+                kind.resize(kind.window.max(2 * self.in_flight), self.budget);
             }
         }
     }
@@ -182,12 +243,12 @@ mod tests {
     fn pass_period(forecast: &mut ResponseForecast, meanwhile: impl FnOnce(&mut ResponseForecast)) {
         let deadline = forecast.deadline(|| Instant::ZERO).expect("a request waits");
         meanwhile(forecast);
-        forecast.widen(deadline, 1000);
+        forecast.advance(deadline, 1000);
     }
 
     #[test]
-    fn a_full_window_holds_only_its_kind_and_opens_only_without_responses() {
-        let mut forecast = ResponseForecast::new(128 * MIB);
+    fn without_parking_a_full_window_holds_only_its_kind_and_opens_only_without_responses() {
+        let mut forecast = ResponseForecast { parks_requests: false, ..ResponseForecast::new(128 * MIB) };
         let mut parked: VecDeque<_> = (0..100).map(|sequence| forecast.reserve(&[0], sequence)).collect();
         assert!(!forecast.admits(&[0]));
         pass_period(&mut forecast, |forecast| forecast.responded(&mut parked, &vec![0; MIB]));

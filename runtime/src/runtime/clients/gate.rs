@@ -109,7 +109,7 @@ impl Clients {
     pub fn stop_waiting(&self, now: Instant) {
         let ClientTable { gates, owed, forecast, .. } = &mut *self.0.borrow_mut();
         if let Some(forecast) = forecast {
-            forecast.widen(now, owed.count);
+            forecast.advance(now, owed.count);
         }
         for gate in gates {
             if gate.deadline.take_if(|deadline| *deadline <= now).is_some() {

@@ -14,6 +14,7 @@ mod forecast;
 mod gate;
 mod limits;
 mod line;
+mod pending;
 #[cfg(test)]
 mod tests;
 
@@ -228,6 +229,13 @@ impl Clients {
         let clients = Clients::with_limits(limits).with_opaque_requests();
         clients.0.borrow_mut().forecast = Some(ResponseForecast::new(limits.total));
         clients
+    }
+
+    /// Implements [`disable_parking`](crate::__private::disable_parking).
+    pub(crate) fn disable_parking(&self) {
+        if let Some(forecast) = &mut self.0.borrow_mut().forecast {
+            forecast.parks_requests = false;
+        }
     }
 }
 
