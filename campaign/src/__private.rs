@@ -4,6 +4,7 @@ pub use crate::base::secrets::encodings::percent_decoded;
 pub use crate::base::secrets::{
     is_secret_field, is_secret_header, is_secret_name, looks_generated, mask, mask_data,
 };
+pub use crate::base::stack::STACK_BYTES;
 pub use crate::base::status::{StatusEntry, pause_status};
 pub use crate::base::user_error::FailedStart;
 pub use crate::base::watchdog::{stretched, within_watchdog};

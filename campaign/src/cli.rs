@@ -28,6 +28,7 @@ pub use crate::options::commands::{DEFAULT_DIRECTORY, DEFAULT_DURATION};
 pub use crate::play::level::{Level, LevelGoal};
 
 use crate::base::parameters::WithParameters;
+use crate::base::stack::with_large_stack;
 use crate::base::user_error::UserError;
 use crate::base::{panics, ticker};
 use crate::commands::{explore, merge, run, shrink};
@@ -277,7 +278,7 @@ fn run_adapted<E: Extension>(
         return 2;
     }
     let result = panics::escaping(|| match parsed.command {
-        AnyCommand::Common(command) => run_common::<E>(scenarios, *command, console),
+        AnyCommand::Common(command) => with_large_stack(|| run_common::<E>(scenarios, *command, console)),
         AnyCommand::More(command) => command.run(console),
     });
     result.unwrap_or_else(|problem| {

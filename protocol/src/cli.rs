@@ -1,6 +1,7 @@
 //! One `main` for both worlds: the commands of the simulator, and those for real processes.
 
 use crate::Protocol;
+use seedfast_typed::__private::with_large_stack;
 use seedfast_typed::TypedService;
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -49,6 +50,10 @@ impl<S: TypedService> Protocol<S> {
     /// The feature `sim` provides `run`, `replay` and the other commands of the simulator. The feature `serve` provides
     /// `local`, `format`, `serve`, `call` and `status` (`docs/protocols/deploying.md`).
     pub fn main(self) -> ExitCode {
+        with_large_stack(|| self.run_command())
+    }
+
+    fn run_command(self) -> ExitCode {
         let arguments: Vec<OsString> = std::env::args_os().collect();
         let command = arguments.get(1).and_then(|word| word.to_str()).unwrap_or_default();
         let file = arguments.first().and_then(|path| Path::new(path).file_name()?.to_str());

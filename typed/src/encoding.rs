@@ -12,8 +12,8 @@ use std::cell::Cell;
 
 /// Maximum number of levels of a request, as in serde_json.
 pub(crate) const REQUEST_LEVELS: usize = 128;
-/// Maximum number of levels of a message, which may wrap a request. They fit a thread's stack also without optimisation.
-pub(crate) const MESSAGE_LEVELS: usize = 1024;
+/// Maximum number of levels of a message, which may wrap a request. A link of a boxed list takes two.
+pub(crate) const MESSAGE_LEVELS: usize = 32_768;
 /// A value may have this many fields and elements, and more for each of its bytes. Only units take no byte.
 const FREE_ELEMENTS: usize = 1 << 20;
 const ELEMENTS_PER_BYTE: usize = 16;
@@ -78,10 +78,8 @@ fn unsupported(name: &str) -> ! {
 /// # Errors
 /// If the bytes were damaged, or are not exactly one value of this type.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
-    match postcard::take_from_bytes(intact(bytes).ok_or(Malformed)?) {
-        Ok((value, [])) => Ok(value),
-        _ => Err(Malformed),
-    }
+    // Stored records have no limits, because whatever was written has to open.
+    decode_within(intact(bytes).ok_or(Malformed)?, usize::MAX, usize::MAX).map_err(|_| Malformed)
 }
 
 /// Returns the sequence number with which a response begins.
@@ -138,7 +136,15 @@ pub(crate) fn decode_bounded<T: DeserializeOwned>(bytes: &[u8], levels: usize) -
 }
 
 pub(crate) fn decode_body<T: DeserializeOwned>(body: &[u8], levels: usize) -> Result<T, DecodeFailure> {
-    let elements = Cell::new(FREE_ELEMENTS + ELEMENTS_PER_BYTE * body.len());
+    decode_within(body, levels, FREE_ELEMENTS + ELEMENTS_PER_BYTE * body.len())
+}
+
+fn decode_within<T: DeserializeOwned>(
+    body: &[u8],
+    levels: usize,
+    elements: usize,
+) -> Result<T, DecodeFailure> {
+    let elements = Cell::new(elements);
     let mut deserializer = postcard::Deserializer::from_bytes(body);
     match bounded(&mut deserializer, levels, &elements) {
         Ok(value) if deserializer.finalize().is_ok_and(<[u8]>::is_empty) => Ok(value),

@@ -1,6 +1,7 @@
-//! Bounds the work of decoding a value. Postcard has no limits, so a few bytes could overflow a node's stack with a
+//! Bounds the work of decoding a value. Postcard has no limits, so a few bytes could exhaust a node's memory with a
 //! recursive type, or keep it busy with a list of 2^60 units.
 
+use crate::stack::GrowingStack;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess,
     Visitor,
@@ -14,7 +15,7 @@ pub(crate) fn bounded<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     levels: usize,
     elements: &Cell<usize>,
 ) -> Result<T, D::Error> {
-    T::deserialize(AtDepth(deserializer, DecodingBudget { levels, elements }))
+    T::deserialize(AtDepth(deserializer, DecodingBudget { levels, elements, stack: &GrowingStack::new() }))
 }
 
 /// What the rest of a value may take.
@@ -22,6 +23,7 @@ pub(crate) fn bounded<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 struct DecodingBudget<'a> {
     levels: usize,
     elements: &'a Cell<usize>,
+    stack: &'a GrowingStack,
 }
 
 impl DecodingBudget<'_> {
@@ -51,7 +53,8 @@ struct AtDepth<'a, T>(T, DecodingBudget<'a>);
 macro_rules! descend {
     ($($method:ident($($name:ident: $type:ty),*))*) => {$(
         fn $method<V: Visitor<'de>>(self, $($name: $type,)* visitor: V) -> Result<V::Value, Self::Error> {
-            self.0.$method($($name,)* AtDepth(visitor, self.1.descend()?))
+            let budget = self.1.descend()?;
+            budget.stack.run(move || self.0.$method($($name,)* AtDepth(visitor, budget)))
         }
     )*};
 }
@@ -186,6 +189,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for AtDepth<'_, A> {
 #[cfg(test)]
 mod tests {
     use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, REQUEST_LEVELS, decode_body};
+    use crate::stack::with_large_stack;
     use std::collections::BTreeMap;
 
     #[derive(Debug, serde::Deserialize)]
@@ -202,7 +206,7 @@ mod tests {
         for level in [&[1, 1][..], &[2, 7, 1], &[3, 1, 0]] {
             for limit in [REQUEST_LEVELS, MESSAGE_LEVELS] {
                 let decode = |depth| decode_body::<Tree>(&[level.repeat(depth), vec![0]].concat(), limit);
-                assert!(decode(limit / 4).is_ok(), "{level:?}");
+                assert!(with_large_stack(|| decode(limit / 4).is_ok()), "{level:?}");
                 assert_eq!(decode(500_000).err(), Some(DecodeFailure::TooComplex));
             }
         }

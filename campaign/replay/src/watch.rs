@@ -15,8 +15,8 @@ const PIECES: usize = 16;
 /// Interval at which the watching thread checks whether the next turn has begun.
 const TICK: Duration = Duration::from_millis(100);
 
-/// A little more than the usual stack of a node's main thread, so that a turn overflows here only if it did there.
-const STACK: usize = (8 << 20) + (64 << 10);
+/// A little more than the stack of a node, so that a turn overflows here only if it did there.
+const STACK: usize = seedfast_campaign::__private::STACK_BYTES + (64 << 10);
 
 /// Text that the work produces while it runs.
 enum ProgressText {

@@ -13,6 +13,7 @@ pub(crate) mod parameters;
 pub mod progress;
 pub(crate) mod secrets;
 pub mod seeds;
+pub(crate) mod stack;
 pub(crate) mod status;
 pub mod text;
 #[cfg(feature = "commands")]

@@ -1,5 +1,6 @@
 //! Bounds the time on the wall clock of work that may loop forever.
 
+use crate::base::stack::scenario_thread;
 use crate::base::user_error::UserError;
 use crate::base::{interrupt, panics};
 use seedfast_sim::__private::flood_progress;
@@ -111,7 +112,7 @@ fn attended_boxed(
 ) -> Result<Option<Box<dyn Any + Send>>, UserError> {
     // The channel only reports the thread's end, by closing.
     let (running, ended) = mpsc::channel::<()>();
-    let spawned = std::thread::Builder::new().name("replay".to_owned()).spawn(move || {
+    let spawned = scenario_thread("replay".to_owned()).spawn(move || {
         let _running = running;
         panics::escaping(work)
     });

@@ -2,6 +2,7 @@
 //!
 //! A booted cluster belongs to the thread that has started it, so a stage on new threads would have to boot again.
 
+use crate::base::stack::scenario_thread;
 use seedfast_sim::__private::{BTreeMap, TreeEntry};
 use std::io;
 use std::sync::mpsc::{self, Sender};
@@ -19,7 +20,7 @@ impl WorkerThreads {
         let mut threads = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let TreeEntry::Vacant(place) = threads.entry(number) {
             let (sender, queue) = mpsc::channel::<ThreadWork>();
-            let thread = std::thread::Builder::new().name(format!("worker {number}"));
+            let thread = scenario_thread(format!("worker {number}"));
             thread.spawn(move || queue.into_iter().for_each(|work| work()))?;
             place.insert(sender);
         }

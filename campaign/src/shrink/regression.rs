@@ -2,6 +2,7 @@
 
 use super::Shrunk;
 use crate::base::identity::BuildIdentity;
+use crate::base::stack::with_large_stack;
 use crate::base::user_error::UserError;
 use crate::run::execute;
 use crate::store::bundle::Bundle;
@@ -46,7 +47,8 @@ pub fn judge_bundle(scenarios: &[&'static dyn Scenario], text: &str) -> Result<O
     bundle.plan.schedule.check().map_err(|why| {
         UserError::new(format!("the bundle's plan cannot be run: {why}; correct it by hand"))
     })?;
-    execute::execute(&mut World::new(), scenario, bundle.seed, &bundle.run_plan(), &mut NoTrace)
+    let plan = bundle.run_plan();
+    with_large_stack(|| execute::execute(&mut World::new(), scenario, bundle.seed, &plan, &mut NoTrace))
 }
 
 /// Returns the source text of a test that contains the bundle.

@@ -36,6 +36,7 @@ use crate::base::hint::ReplayHint;
 use crate::base::identity;
 use crate::base::panics;
 use crate::base::seeds::{self, SeedRange, Seeds, Shard};
+use crate::base::stack::with_large_stack;
 use crate::base::text::{Console, Paint, shell_path};
 use crate::base::user_error::UserError;
 use crate::commands::replay;
@@ -199,16 +200,17 @@ impl Check {
             return;
         }
         if let Some(line) = requested_command() {
-            return self.run_command(&line);
+            return with_large_stack(|| self.run_command(&line));
         }
-        let result =
+        let result = with_large_stack(|| {
             EnvironmentSelection::read(|name| std::env::var(name).ok()).and_then(|asked| match asked {
                 EnvironmentSelection::Bundle(path) => self.replay(&path),
                 EnvironmentSelection::Seed(seed) => self.one(seed),
                 EnvironmentSelection::Nothing => self.campaign(self.first, self.seeds),
                 EnvironmentSelection::Seeds(Seeds::Count(seeds)) => self.campaign(self.first, seeds),
                 EnvironmentSelection::Seeds(Seeds::Range(first, end)) => self.campaign(first, end - first),
-            });
+            })
+        });
         match result {
             Ok(TestReport { broken: false, text }) => print!("{}", inert::text(&text)),
             Ok(TestReport { broken: true, text }) => panic!("\n\n{}", inert::text(&text)),
@@ -377,7 +379,7 @@ fn captured<T>(
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
     panics::prepare();
-    let code = panics::escaping(|| command(&mut console))
+    let code = panics::escaping(|| with_large_stack(|| command(&mut console)))
         .map_err(|problem| UserError::new(format!("error: {problem}")))?;
     Ok((code, String::from_utf8_lossy(&[err, out].concat()).into_owned()))
 }

@@ -8,6 +8,7 @@ use seedfast_node::__private::assembly::{AfterRun, ProcessOwner};
 use seedfast_node::__private::awaited::AwaitedValue;
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_runtime::runtime::Runtime;
+use seedfast_typed::__private::STACK_BYTES;
 use seedfast_typed::MetricSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,8 +16,6 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{fmt, thread};
 
-/// The size of a main thread's stack, so that a protocol can do what it does under `serve`.
-const STACK_BYTES: usize = 8 << 20;
 /// Maximum time that a query waits for the node's thread, and maximum number of queries that wait.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_QUERIES: usize = 1024;

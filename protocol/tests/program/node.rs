@@ -3,6 +3,7 @@
 
 mod application;
 mod beacon;
+mod chain;
 mod club;
 #[cfg(feature = "seeded-std")]
 mod gambler;
@@ -32,6 +33,7 @@ fn main() -> ExitCode {
             beacon::beacon().main()
         }
         "first" => ledger::<First>().main(),
+        "chained" => chain::chained().main(),
         "club" => club::club().main(),
         "recovering" => club::club().recovers_lost_data().main(),
         "swapped" => ledger::<Swapped>().main(),

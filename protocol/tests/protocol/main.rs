@@ -17,6 +17,8 @@ mod libraries;
 mod members;
 #[cfg(feature = "serve")]
 mod monitoring;
+#[cfg(all(feature = "serve", feature = "recordings"))]
+mod nesting;
 #[cfg(feature = "serve")]
 mod processes;
 #[cfg(all(feature = "serve", feature = "recordings"))]

@@ -20,6 +20,7 @@ use seedfast_campaign::__private::{judge_directed, name_with_settings};
 use seedfast_harness::sampler::{MILLI, SECOND, environment};
 use seedfast_sim::__private::{LiveRun, PlanKey, RunPlan, TimedFault, catch_script};
 use seedfast_sim::{Fault, Nanos, Network, Scenario, Turns};
+use seedfast_typed::__private::with_large_stack;
 use seedfast_typed::TypedService;
 use std::collections::BTreeMap;
 
@@ -129,7 +130,7 @@ impl<S: TypedService> DirectedTest<S> {
     /// If the script or a judge fails, with a report that names the bundle.
     #[track_caller]
     pub fn run(self, script: impl FnOnce(&mut DirectedCluster<S>)) {
-        if let Err(report) = self.verdict(Box::new(script)) {
+        if let Err(report) = with_large_stack(|| self.verdict(Box::new(script))) {
             panic!("{report}");
         }
     }

@@ -14,6 +14,7 @@ use libc::{c_int, c_long, c_uint, c_void};
 use seedfast_boundary::Now;
 use seedfast_boundary::random::Random;
 use seedfast_sim::__private::CarriedPanic;
+use seedfast_typed::__private::STACK_BYTES;
 use std::arch::{asm, global_asm};
 use std::cell::Cell;
 use std::hash::RandomState;
@@ -25,8 +26,6 @@ use std::thread::{self, JoinHandle};
 use std::time::SystemTime;
 use std::{mem, ptr};
 
-/// That of a main thread, on which the run might have taken place otherwise.
-const STACK_SIZE: usize = 8 << 20;
 const NANOS: i64 = 1_000_000_000;
 
 // None has a destructor, so they can be read at any time, also by an allocator.
@@ -86,7 +85,7 @@ impl SeededThread {
     pub(super) fn start() -> Result<Option<Self>, String> {
         let (work, lent) = channel();
         let (done, results) = channel();
-        let thread = thread::Builder::new().name("seeded run".to_owned()).stack_size(STACK_SIZE);
+        let thread = thread::Builder::new().name("seeded run".to_owned()).stack_size(STACK_BYTES);
         let handle = thread.spawn(move || {
             CLOCKS.set(Some(Now::default()));
             warn_if_overridden();
