@@ -99,6 +99,7 @@ impl Node {
 
     /// Responds to the first `count` waiters in one turn. Each sends its next request at once.
     fn wake(&mut self, count: usize) {
+        self.step(self.now);
         self.waiters.drain(..count).for_each(|waiter| self.clients.respond(waiter, self.response.clone()));
         for connection in &self.crowd {
             (0..receive(connection)).for_each(|_| send(connection, WAIT));
@@ -219,6 +220,18 @@ fn a_short_timeout_ends_once_no_response_confirms_it() {
     node.run_for(millis(5000));
     assert_eq!(node.clients.in_flight(), 1);
     assert_eq!(node.peak_reads, 32);
+}
+
+#[test]
+fn only_clients_that_did_not_wait_hold_back_a_read_by_not_reading() {
+    for (request, delay) in [(WAIT, 0), (READ, 1000)] {
+        let mut node = Node::new(256 * KIB, Duration::ZERO);
+        node.add_crowd(400, 1, request);
+        let _stalled = std::mem::take(&mut node.crowd);
+        node.run_for(millis(if request == WAIT { 300 } else { 0 }));
+        node.wake(node.waiters.len());
+        assert_eq!(node.delay(READ), millis(delay));
+    }
 }
 
 #[test]

@@ -60,21 +60,29 @@ impl KindWindow {
     }
 }
 
+/// The last time that the loop collected requests.
+#[derive(Default)]
+struct LastPoll {
+    number: u64,
+    now: Instant,
+    /// Number of requests that all connections had in flight.
+    in_flight: usize,
+}
+
 pub(super) struct ResponseForecast {
     /// The limit for the bytes that one kind reserves, and also for those that clients have not read.
     budget: usize,
     kinds: Vec<KindWindow>,
     pub(super) parks_requests: bool,
-    /// The number and the time of the last poll, and the number of requests that all connections had in flight then.
-    poll: u64,
-    now: Instant,
-    in_flight: usize,
+    poll: LastPoll,
     /// When parking makes room in a window that has held back a request in that poll.
     next_parking: Option<Instant>,
     /// Number of periods that have begun.
     period: u64,
     /// Bytes of responses that clients have not read.
     unread: usize,
+    /// The most of them that may be responses to waiters. These were not paced, and hold back no request.
+    unread_by_waiters: usize,
     /// Number of periods that requests have waited since `unread` was last within the budget.
     unread_periods: u32,
     /// Whether a request was held back since the last call of [`deadline`](Self::deadline).
@@ -91,12 +99,11 @@ impl ResponseForecast {
             budget,
             kinds,
             parks_requests: true,
-            poll: 0,
-            now: Instant::ZERO,
-            in_flight: 0,
+            poll: LastPoll::default(),
             next_parking: None,
             period: 0,
             unread: 0,
+            unread_by_waiters: 0,
             unread_periods: 0,
             has_held_back: false,
             deadline: None,
@@ -112,7 +119,7 @@ impl ResponseForecast {
         }
         let kind = &self.kinds[index];
         let awaits_readers =
-            self.unread > self.budget && self.unread_periods < READING_PERIODS && is_large(kind.largest);
+            self.has_slow_readers() && self.unread_periods < READING_PERIODS && is_large(kind.largest);
         let admits = !kind.is_full() && !awaits_readers;
         self.has_held_back |= !admits;
         admits
@@ -122,27 +129,28 @@ impl ResponseForecast {
     fn park(&mut self, index: usize) {
         let kind = &mut self.kinds[index];
         // Waiters that came earlier show nothing about the requests that come now.
-        let is_holding_back = kind.held_back_in + 1 >= self.poll;
+        let is_holding_back = kind.held_back_in + 1 >= self.poll.number;
         if !is_holding_back {
             kind.newly_parked = 0;
         }
-        let count = if kind.is_full() { kind.pending.park_expired(self.now) } else { 0 };
+        let count = if kind.is_full() { kind.pending.park_expired(self.poll.now) } else { 0 };
         if count > 0 {
             kind.newly_parked += if is_holding_back { count } else { 0 };
             // The requests that are held back may all be parked too.
-            kind.resize(kind.window.max(2 * self.in_flight), self.budget);
+            kind.resize(kind.window.max(2 * self.poll.in_flight), self.budget);
         }
         if kind.is_full() {
-            kind.held_back_in = self.poll;
-            self.next_parking = self.next_parking.into_iter().chain(kind.pending.next_expiry(self.now)).min();
+            kind.held_back_in = self.poll.number;
+            self.next_parking =
+                self.next_parking.into_iter().chain(kind.pending.next_expiry(self.poll.now)).min();
         }
     }
 
     /// Reserves room for the response to a request.
     #[inline]
     pub(super) fn reserve(&mut self, request: &[u8], sequence: u64) -> ForecastRequest {
-        self.kinds[usize::from(kind_of(request))].pending.add(self.now);
-        ForecastRequest { kind: kind_of(request), sequence, admitted_at: self.now }
+        self.kinds[usize::from(kind_of(request))].pending.add(self.poll.now);
+        ForecastRequest { kind: kind_of(request), sequence, admitted_at: self.poll.now }
     }
 
     /// Releases that room.
@@ -159,7 +167,10 @@ impl ResponseForecast {
         let kind = &mut self.kinds[usize::from(request.kind)];
         kind.responded_in = self.period;
         kind.newly_parked = 0;
-        kind.pending.note_response(request.admitted_at, self.now);
+        if self.parks_requests && kind.pending.has_expired(request.admitted_at, self.poll.now) {
+            self.unread_by_waiters += response.len();
+        }
+        kind.pending.note_response(request.admitted_at, self.poll.now);
         kind.largest = response.len().max(kind.largest - kind.largest / 64);
         // Requests that come one at a time show nothing about a thousand at once.
         let is_in_use = kind.pending.producing > kind.window / 4;
@@ -169,12 +180,18 @@ impl ResponseForecast {
         self.release(request);
     }
 
+    #[inline]
+    fn has_slow_readers(&self) -> bool {
+        self.unread > self.budget + self.unread_by_waiters
+    }
+
     /// Records a change in the unread bytes of a connection. Returns whether requests have stopped waiting for readers.
     #[inline]
     pub(super) fn change_unread(&mut self, before: usize, after: usize) -> bool {
-        let was_full = self.unread > self.budget;
+        let was_full = self.has_slow_readers();
         self.unread = self.unread - before + after;
-        let has_room_again = was_full && self.unread <= self.budget;
+        self.unread_by_waiters = self.unread_by_waiters.min(self.unread);
+        let has_room_again = was_full && !self.has_slow_readers();
         if has_room_again {
             self.unread_periods = 0;
         }
@@ -191,13 +208,11 @@ impl ResponseForecast {
 
     /// Begins a poll, at which all connections have `in_flight` requests.
     pub(super) fn advance(&mut self, now: Instant, in_flight: usize) {
-        self.poll += 1;
-        self.now = now;
-        self.in_flight = in_flight;
+        self.poll = LastPoll { number: self.poll.number + 1, now, in_flight };
         if self.deadline.take_if(|deadline| *deadline <= now).is_none() {
             return;
         }
-        self.unread_periods += u32::from(self.unread > self.budget);
+        self.unread_periods += u32::from(self.has_slow_readers());
         if !self.parks_requests {
             self.widen();
         }
@@ -210,7 +225,7 @@ impl ResponseForecast {
             if kind.is_full() && kind.responded_in != self.period {
                 // The window only doubles, so that the responses after a short pause still fit into one turn.
                 kind.largest /= 2;
-                kind.resize(kind.window.max(2 * self.in_flight), self.budget);
+                kind.resize(kind.window.max(2 * self.poll.in_flight), self.budget);
             }
         }
     }

@@ -79,6 +79,11 @@ impl PendingOfKind {
         count
     }
 
+    /// Whether a request has been pending for long enough to be parked.
+    pub(super) fn has_expired(&self, admitted_at: Instant, now: Instant) -> bool {
+        admitted_at + self.timeout(now) <= now
+    }
+
     /// Returns when the next timeout expires.
     pub(super) fn next_expiry(&self, now: Instant) -> Option<Instant> {
         Some(self.cohorts.front()?.admitted_at + self.timeout(now))
