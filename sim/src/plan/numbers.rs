@@ -63,7 +63,7 @@ keys! {
         DeployedSettings "seedfast-deployed-settings",
         /// The time by which deadlines are postponed, because those values make timers longer.
         GraceMillis "seedfast-grace-millis",
-        /// 1 if the nodes of a protocol run in the real loop, transport and front end.
+        /// Above 0 if the nodes of a protocol run in the real loop, transport and front end. From 2 on, that parks requests.
         FullStack "seedfast-full-stack",
         /// Present if a directed test has written the plan. The last client is then its script.
         Directed "seedfast-directed",
