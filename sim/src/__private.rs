@@ -51,3 +51,4 @@ pub use crate::world::{with_described_writes, with_new_behaviours, with_state_ch
 
 /// The name of a program's first thread in a snapshot.
 pub const MAIN_THREAD: &str = "thread main";
+pub use crate::world::health::LinkHealth;

@@ -332,6 +332,10 @@ pub trait Scene {
     /// to serve without that node, and the node need not keep up.
     fn impaired(&mut self, _at: Instant, _node: NodeId, _is: bool) {}
 
+    /// Reports that the health of some links may have changed.
+    #[doc(hidden)]
+    fn links_changed(&mut self, _health: &dyn Fn(NodeId, NodeId) -> crate::__private::LinkHealth) {}
+
     /// Chooses the node for a strike whose time has come. With `None`, the scene drops it, or keeps its number for
     /// [`due_strike`](Self::due_strike).
     #[doc(hidden)]

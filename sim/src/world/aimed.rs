@@ -147,6 +147,7 @@ impl World {
             | StrikeEffect::Reset { .. }
             | StrikeEffect::SlowThreads { .. } => self.execute_fault(number, strike.into(), scene),
         }
+        self.report_links(scene);
     }
 
     fn assist_operator(&mut self, work: OperatorWork, delay: Nanos) {

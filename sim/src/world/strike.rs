@@ -105,7 +105,8 @@ impl World {
     fn deviate(&mut self, n: usize, deviation: Deviation, scene: &mut dyn Scene) {
         match deviation {
             Deviation::Message { from, to, skip, delay } => {
-                self.network.intercept(from.into(), to.into(), skip, delay)
+                self.network.intercept(from.into(), to.into(), skip, delay);
+                self.report_links(scene);
             }
             Deviation::Timer { id, .. } => {
                 self.nodes[n].fire_early(id, &mut self.cx);
@@ -227,6 +228,7 @@ impl World {
             cx.timeline
                 .push(cx.now().saturating_add(after), QueuedEvent::Restart { node: n as u8, incarnation });
         }
+        self.report_links(scene);
         self.wake_nodes(scene);
     }
 
@@ -239,6 +241,7 @@ impl World {
             self.nodes[n].set_condition(&self.faults.node_condition(n), &mut self.cx);
             self.storage.apply_faults(n, &self.faults, scene, &mut self.cx);
         }
+        self.report_links(scene);
     }
 }
 

@@ -132,9 +132,8 @@ impl Kernel {
                     *awaits_setup && !String::from_utf8_lossy(line).contains("\"antithesis_setup\"");
             }
             if self.caller.process.space.has_own_runtime() {
-                let follows_failed_call =
-                    || self.network.follows_failed_call(&self.caller, self.progress.has_faults());
-                watch_line(errors, self.caller.process.id(), self.caller.now(), line, &follows_failed_call);
+                let excuse = || self.network.excuse(&self.caller, &self.progress);
+                watch_line(errors, self.caller.process.id(), self.caller.now(), line, &excuse);
             }
         };
         let driver =

@@ -3,7 +3,7 @@
 //! Go and Rust end a process that has panicked with an ordinary status, and so do Python, Java and Node after an
 //! exception. Only the text distinguishes that from an orderly failure. A text alone is never a crash, because programs
 //! also log the errors that they have handled: the process that printed it has to fail too. Nor does a message excuse
-//! anything: only the kernel knows whether a call has failed.
+//! anything: only the kernel knows whether a call has failed, or a peer is silent.
 
 use super::words::exception_class;
 use crate::{LANGUAGES, Language, words_of_all};
@@ -43,13 +43,31 @@ pub(crate) enum ErrorSign {
     Recovered,
 }
 
+/// What may have caused an error, in ascending order of certainty.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ErrorExcuse {
+    None,
+    /// A fault has silenced one connection, and others have delivered data since. That excuses only a panic, because an
+    /// assertion is more likely about that data.
+    SilentPeer,
+    /// No other connection has delivered data since.
+    NoData,
+    FailedCall,
+}
+
+impl ErrorExcuse {
+    fn covers_any_error(self) -> bool {
+        self >= ErrorExcuse::NoData
+    }
+}
+
 /// The circumstances in which a process exits with a failure.
 #[derive(Clone, Copy)]
 pub struct FailedExit {
     pub status: i32,
     pub is_of_server: bool,
     pub follows_disk_error: bool,
-    pub follows_failed_call: bool,
+    pub excuse: ErrorExcuse,
     /// Whether a crash only ends its process.
     pub allows_crashes: bool,
 }
@@ -61,7 +79,7 @@ struct RuntimeError {
     message: String,
     /// Whether the message follows on the next line that is not indented.
     is_incomplete: bool,
-    follows_failed_call: bool,
+    excuse: ErrorExcuse,
 }
 
 impl RuntimeError {
@@ -76,6 +94,8 @@ pub struct RuntimeErrors {
     latest: Option<RuntimeError>,
     /// The process of which a thread has panicked over an I/O error. `join` and poisoned locks pass that panic on.
     failing_process: Option<i32>,
+    /// The process of which a thread has failed a check of its runtime, and may have passed that panic on.
+    mistaken_process: Option<i32>,
     /// Whether a failed call explains the latest failed exit of a process.
     pub is_exit_excused: bool,
     /// When a process has last ended with an excused error. A shell that wraps it passes its status on.
@@ -92,7 +112,7 @@ pub struct RuntimeErrors {
 
 impl RuntimeErrors {
     /// Examines a line that a process has printed at the time `now`, and that is not indented.
-    pub fn line(&mut self, process: i32, now: u64, line: &str, follows_failed_call: &dyn Fn() -> bool) {
+    pub fn line(&mut self, process: i32, now: u64, line: &str, excuse: &dyn Fn() -> ErrorExcuse) {
         let class = exception_class(line);
         let sign = LANGUAGES.iter().find_map(|language| (language.errors.sign)(line));
         let is_among = |list: fn(&Language) -> &'static str| {
@@ -102,7 +122,7 @@ impl RuntimeErrors {
             is_among(|language| language.errors.reporting_classes) || sign == Some(ErrorSign::Recovered);
         let is_mistake = is_among(|language| language.errors.mistakes)
             || matches!(sign, Some(ErrorSign::Mistake | ErrorSign::Recovered));
-        if is_mistake && !(may_report_call && follows_failed_call()) {
+        if is_mistake && !(may_report_call && excuse().covers_any_error()) {
             self.note_mistake(line);
         }
         if let (Some(ErrorSign::Handled), Some(handled)) = (sign, &self.latest) {
@@ -114,7 +134,7 @@ impl RuntimeErrors {
         let (severity, message, is_incomplete) = match sign {
             Some(ErrorSign::Message(severity)) => (severity, line, false),
             Some(ErrorSign::Unhandled(severity)) => {
-                if severity != ErrorSeverity::Exception || !follows_failed_call() {
+                if severity != ErrorSeverity::Exception || !excuse().covers_any_error() {
                     self.note_mistake(line);
                 }
                 (severity, line, false)
@@ -130,8 +150,24 @@ impl RuntimeErrors {
             at: now,
             message: message.to_owned(),
             is_incomplete,
-            follows_failed_call: follows_failed_call(),
+            excuse: excuse(),
         });
+        // Before Rust 1.73, the message of a panic is in its first line.
+        self.revise_excuse(line);
+    }
+
+    /// Withdraws the excuse of a panic if the runtime has raised it, as for an index out of range, or an earlier one.
+    /// Returns what is left.
+    fn revise_excuse(&mut self, line: &str) -> ErrorExcuse {
+        let Some(error) = &mut self.latest else { return ErrorExcuse::None };
+        if confirm(&error.message, line).is_some() {
+            error.excuse = ErrorExcuse::None;
+            self.failing_process.take_if(|process| *process == error.process);
+            self.mistaken_process = Some(error.process);
+        } else if self.mistaken_process == Some(error.process) && error.excuse != ErrorExcuse::FailedCall {
+            error.excuse = ErrorExcuse::None;
+        }
+        error.excuse
     }
 
     /// Returns whether a line belongs to the error that its process is printing.
@@ -146,12 +182,12 @@ impl RuntimeErrors {
             } else {
                 // It has ended a thread, so nothing has handled it.
                 error.message = format!("{} {line}", error.message);
-                // A check of the runtime itself, such as that of an index, reports no failed call.
-                error.follows_failed_call &= confirm(&error.message, line).is_none();
-                if error.follows_failed_call {
+                let message = error.message.clone();
+                let excuse = self.revise_excuse(line);
+                if excuse != ErrorExcuse::None {
                     self.failing_process = Some(process);
-                } else {
-                    let message = error.message.clone();
+                }
+                if !excuse.covers_any_error() {
                     self.note_mistake(&message);
                 }
             }
@@ -159,7 +195,7 @@ impl RuntimeErrors {
             && let Some(severity) = confirm(&error.message, line)
         {
             error.severity = severity;
-            if severity != ErrorSeverity::Exception && !error.follows_failed_call {
+            if severity != ErrorSeverity::Exception && !error.excuse.covers_any_error() {
                 let message = error.message.clone();
                 self.note_mistake(&message);
             }
@@ -180,6 +216,7 @@ impl RuntimeErrors {
     pub fn discard_latest(&mut self) {
         self.latest = None;
         self.failing_process = None;
+        self.mistaken_process = None;
         self.excused_at = None;
     }
 
@@ -191,12 +228,12 @@ impl RuntimeErrors {
     /// Notes that a process exits with a failure. Returns the message of its runtime if that is a crash.
     pub fn fatal_error(&mut self, process: i32, now: u64, exit: FailedExit) -> Option<String> {
         self.is_exit_excused =
-            exit.follows_failed_call || self.excused_at.is_some_and(|at| now <= at + LONGEST_SHUTDOWN);
-        let RuntimeError { severity, message, follows_failed_call, .. } =
+            exit.excuse.covers_any_error() || self.excused_at.is_some_and(|at| now <= at + LONGEST_SHUTDOWN);
+        let RuntimeError { severity, message, excuse, .. } =
             self.latest.take_if(|error| error.is_recent(process, now))?;
         // What a runtime does while it shuts down is not the cause of its error.
-        self.is_exit_excused = follows_failed_call;
-        self.excused_at = follows_failed_call.then_some(now);
+        self.is_exit_excused = excuse.covers_any_error();
+        self.excused_at = self.is_exit_excused.then_some(now);
         let is_crash = match severity {
             ErrorSeverity::Unconfirmed => return None,
             ErrorSeverity::Exception => false,
@@ -207,7 +244,7 @@ impl RuntimeErrors {
                     && !exit.follows_disk_error
                     && !self.has_damage
                     && self.failing_process != Some(process)
-                    && !follows_failed_call
+                    && excuse == ErrorExcuse::None
             }
             ErrorSeverity::Fatal => true,
             ErrorSeverity::FatalUnlessDiskFailed => !exit.follows_disk_error,

@@ -39,6 +39,7 @@ fn sign(line: &str) -> Option<ErrorSign> {
 }
 
 fn confirm(message: &str, line: &str) -> Option<ErrorSeverity> {
+    let line = line.split_once(" panicked at '").map_or(line, |(_, quoted)| quoted);
     let is_of_runtime = message.contains(PANIC)
         && RUNTIME_PANICS.iter().any(|(start, part)| line.starts_with(start) && line.contains(part));
     is_of_runtime.then_some(ErrorSeverity::Panic(PANICKED))

@@ -7,7 +7,7 @@ use crate::cluster::run::scene::ProgramScene;
 use crate::kernel::ProgramEvent;
 use crate::platform::leave_nodes;
 use seedfast_boundary::{DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::__private::{FailureRecord, LinkHealth};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Progress, Scenario, Scene, Seen,
@@ -61,6 +61,10 @@ impl ProgramsAsNodes {
 impl Scene for ProgramsAsNodes {
     fn link_latency(&self, from: NodeId, to: NodeId) -> u64 {
         self.programs.link_latency(from, to)
+    }
+
+    fn links_changed(&mut self, health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {
+        self.programs.links_changed(health);
     }
 
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {

@@ -25,7 +25,7 @@ use seedfast_boundary::{
 };
 use seedfast_harness::judges::LogJudge;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{FailureRecord, RunPlan};
+use seedfast_sim::__private::{FailureRecord, LinkHealth, RunPlan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -335,6 +335,10 @@ impl Scene for ProgramScene {
 
     fn link_latency(&self, from: NodeId, to: NodeId) -> Nanos {
         self.steering.latencies.get(&(from.0, to.0)).copied().unwrap_or_default()
+    }
+
+    fn links_changed(&mut self, health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {
+        self.progress.links.update(self.kernels.len() as u8, health);
     }
 
     fn postpone_heal(&mut self, at: Instant) -> Option<Instant> {

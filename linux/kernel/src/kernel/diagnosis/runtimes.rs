@@ -2,7 +2,7 @@
 
 use crate::kernel::console::without_colours;
 use crate::kernel::{ClusterProgress, Kernel, ProgramRole};
-use seedfast_languages::__private::{FailedExit, RuntimeErrors};
+use seedfast_languages::__private::{ErrorExcuse, FailedExit, RuntimeErrors};
 
 /// The number of bytes of a line that are examined.
 const LONGEST_MESSAGE: usize = 400;
@@ -13,12 +13,12 @@ pub(in crate::kernel) fn watch_line(
     process: i32,
     now: u64,
     line: &[u8],
-    follows_failed_call: &dyn Fn() -> bool,
+    excuse: &dyn Fn() -> ErrorExcuse,
 ) {
     if line.first().is_some_and(|first| !b" \t\n[{".contains(first)) {
         let mut plain = Vec::new();
         without_colours(line[..line.len().min(LONGEST_MESSAGE)].trim_ascii_end(), &mut plain);
-        errors.line(process, now, &String::from_utf8_lossy(&plain), follows_failed_call);
+        errors.line(process, now, &String::from_utf8_lossy(&plain), excuse);
     }
 }
 
@@ -55,7 +55,7 @@ impl Kernel {
             status,
             is_of_server: self.setup.role == ProgramRole::Server,
             follows_disk_error: self.files.has_met_disk_error(),
-            follows_failed_call: self.network.follows_failed_call(&self.caller, self.progress.has_faults()),
+            excuse: self.network.excuse(&self.caller, &self.progress),
             allows_crashes: self.allows_crashes(),
         };
         self.console.errors.fatal_error(self.caller.process.id(), self.caller.now(), exit)

@@ -3,6 +3,7 @@
 mod composer;
 mod costs;
 mod findings;
+pub(super) mod links;
 mod operations;
 mod readiness;
 mod strikes;
@@ -31,6 +32,7 @@ pub struct ClusterProgress {
     pub unfinished: RefCell<Vec<(u8, ProgramRole)>>,
     pub ports: RefCell<PortDirectory>,
     pub strikes: strikes::StrikeBoard,
+    pub links: links::LinkBoard,
     pub switches: RefCell<SwitchLog>,
     pub recovery: RunRecovery,
     pub judge_input: JudgeInput,
