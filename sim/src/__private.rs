@@ -24,8 +24,8 @@ pub use crate::plan::{
     SwitchTrigger, ThreadSwitch, TimedFault, is_effect_name, signal_name,
 };
 pub use crate::requests::{
-    Conversation, FAULT_AT_REQUEST, KEY_MARK, NO_RECOVERY, NO_TIMEOUT, RequestDeviation, RequestFault,
-    RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
+    COMMAND_GROUPS, Conversation, FAULT_AT_REQUEST, KEY_MARK, NO_RECOVERY, NO_TIMEOUT, RequestDeviation,
+    RequestFault, RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
 };
 pub use crate::strike::directed::DirectedStep;
 pub use crate::strike::operator::{OperatorStep, OperatorVerb, OperatorWork};

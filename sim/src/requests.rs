@@ -2,6 +2,7 @@
 //!
 //! A place is a TCP connection and offsets in its two streams, so that a kernel needs to know no protocol.
 
+use crate::failure::FailureIdentity;
 use crate::plan::{ProgramFault, RunPlan};
 use crate::schedule::Nanos;
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,14 @@ pub const SERVER_EXIT: &str = "exit";
 pub const KEY_MARK: &str = ", on key ";
 /// What precedes the name of a script after that. It is no part of a kind, because not every run shows it.
 const SCRIPT_MARK: &str = ", script ";
+/// What precedes the error of a lasting symptom in a stored label, and its place. Labels before 0.1.7 have neither.
+const LASTING_MARK: &str = "; lasting: ";
+const PLACE_MARK: &str = "; place: ";
+/// The commands of Redis whose first argument is a subcommand. A stored shape has that as its key.
+pub const COMMAND_GROUPS: [&str; 11] = [
+    "ACL", "CLIENT", "CLUSTER", "COMMAND", "CONFIG", "FUNCTION", "OBJECT", "PUBSUB", "SCRIPT", "XGROUP",
+    "XINFO",
+];
 
 /// What happens to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -99,7 +108,8 @@ pub struct RequestLabel {
     pub line: String,
     /// The function of that line.
     pub function: String,
-    /// A digest of the test and the error that the fault has caused, by which a later run recognises them.
+    /// A digest of the test and the error that the fault has caused, by which a later run recognises them. The
+    /// [lasting symptom](Self::set_lasting) follows.
     pub symptom: String,
 }
 
@@ -126,7 +136,28 @@ impl RequestLabel {
 
     /// Whether 0.1.4 has written it. Its shapes have no keys, and its symptom is one digest of a message.
     pub fn predates_keys(&self) -> bool {
-        !self.symptom.contains(' ')
+        !self.digest().contains(' ')
+    }
+
+    /// Whether a release before 0.1.7 has written it, so that its kinds are those of that release.
+    pub fn predates_lasting(&self) -> bool {
+        !self.symptom.contains(LASTING_MARK)
+    }
+
+    /// Returns the digest of the test and its error.
+    pub fn digest(&self) -> &str {
+        self.symptom.split(LASTING_MARK).next().unwrap_or_default()
+    }
+
+    /// Names the failure that a test does not recover. With an empty place, the request names it.
+    pub fn set_lasting(&mut self, error: &str, place: &str) {
+        self.symptom = format!("{}{LASTING_MARK}{error}{PLACE_MARK}{place}", self.digest());
+    }
+
+    /// Returns the error and the place that were [set](Self::set_lasting).
+    pub fn lasting(&self) -> Option<(&str, &str)> {
+        let (_, lasting) = self.symptom.split_once(LASTING_MARK)?;
+        lasting.split_once(PLACE_MARK).filter(|(_, place)| !place.is_empty())
     }
 
     /// Names the function and its file, if they are known.
@@ -157,6 +188,36 @@ impl RequestDeviation {
             ProgramFault::Request(deviation) => Some(deviation.clone()),
             _ => None,
         })
+    }
+
+    /// Names its two programs, given the names of the nodes: `api to postgres`.
+    pub fn route(&self, names: &[String]) -> String {
+        let programs = [self.place.caller, self.place.server].map(|node| {
+            let name = names.get(usize::from(node)).map_or("", String::as_str);
+            name.rsplit_once('-').map_or(name, |(program, _)| program)
+        });
+        programs.join(" to ")
+    }
+
+    /// Returns the identity of a failure that it has caused in a suite.
+    pub fn identity(&self, suite: &str, rule: &str, names: &[String]) -> FailureIdentity {
+        let (shape, key) = self.label.shape_and_key();
+        let caller = self.label.caller().unwrap_or_else(|| format!("a call from {}", self.route(names)));
+        let has_subcommand = COMMAND_GROUPS.contains(&shape) && !self.label.predates_lasting();
+        let (program, place) = match self.label.lasting() {
+            Some((error, place)) if rule == NO_RECOVERY => (error.to_owned(), place.to_owned()),
+            _ if has_subcommand => (shape.to_owned() + &key.replace(KEY_MARK, " "), caller),
+            // Drivers send one script in both ways.
+            _ if shape == "EVAL" => ("EVALSHA".to_owned(), caller + key),
+            _ => (shape.to_owned(), caller + key),
+        };
+        FailureIdentity {
+            invariant: suite.to_owned(),
+            rule: rule.to_owned(),
+            program,
+            frames: vec![place],
+            ..FailureIdentity::default()
+        }
     }
 
     /// Describes it as a clause, with the names of the nodes: ``the reply to `RPUSH` at queue.py:412 is lost``.

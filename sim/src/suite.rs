@@ -137,6 +137,9 @@ pub struct TestExecution {
     pub error: String,
     /// The file and the line of the error, if they are known.
     pub line: String,
+    /// The source code in that line, if the runner reports it.
+    #[serde(default)]
+    pub statement: Option<String>,
     /// The error as data. Its causes are only those that were passed on deliberately. A test that hangs has
     /// the failed assertion that never reached its runner, if there is one.
     pub exception: ProgramError,

@@ -289,10 +289,13 @@ impl Campaign {
         bundle: &Path,
     ) -> Result<RegressionResult, UserError> {
         let tests = SuiteTest::selected_by(&stored.plan);
+        // Any finding fails it, so it takes the kinds that `explore` reports today, and that known lines have.
+        let mut deviation = deviation.clone();
+        deviation.label.set_lasting("", "");
         let again = require_request_support()?.explore_again(
             scenario,
             stored.seed,
-            deviation,
+            &deviation,
             tests,
             self.jobs,
             self.watchdog,

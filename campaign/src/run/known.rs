@@ -3,7 +3,7 @@
 use crate::base::secrets::mask_within_names;
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::FailureKind;
-use seedfast_sim::__private::{KEY_MARK, NO_RECOVERY};
+use seedfast_sim::__private::{COMMAND_GROUPS, KEY_MARK, NO_RECOVERY};
 use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
 use seedfast_sim::{KnownFailures, Outcome, Scenario, Violation};
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,14 @@ pub fn former_stream_key(name: &str) -> Option<&str> {
     let is_option =
         ["BLOCK", "COUNT", "GROUP", "STREAMS"].iter().any(|option| option.eq_ignore_ascii_case(key));
     (request.contains("XREAD") && is_option).then_some(key)
+}
+
+/// Returns a kind as 0.1.6 printed it, which took a subcommand for a key.
+fn with_subcommand_as_key(kind: &str) -> Option<String> {
+    let (rule, request) = kind.split_once("): ")?;
+    let (command, rest) = request.split_once(' ').filter(|(command, _)| COMMAND_GROUPS.contains(command))?;
+    let (subcommand, caller) = rest.split_once(" at ").filter(|_| !kind.contains(KEY_MARK))?;
+    Some(format!("{rule}): {command} at {caller}{KEY_MARK}{subcommand}"))
 }
 
 /// Returns a kind as 0.1.4 printed it. A pattern from then stands for all keys, and for all requests without a name.
@@ -62,7 +70,8 @@ pub(crate) struct KnownEntry {
 
 impl KnownEntry {
     pub(crate) fn matches(&self, kind: &FailureKind) -> bool {
-        let keyless = former_name(&kind.name);
+        let with_key = with_subcommand_as_key(&kind.name);
+        let keyless = former_name(with_key.as_ref().unwrap_or(&kind.name));
         let with_option = former_stream_key(self.pattern.trim_end_matches('$'))
             .map(|key| format!("{keyless}{KEY_MARK}{key}"));
         // Only a pattern with a fault is matched against the details of an item. Words of its error would otherwise
@@ -75,7 +84,11 @@ impl KnownEntry {
         };
         // No result of a run that may not repeat can be trusted.
         kind.invariant != Violation::NONDETERMINISM
-            && [name, &keyless].into_iter().chain(&with_option).any(|name| matches(&self.pattern, name))
+            && [name, &keyless]
+                .into_iter()
+                .chain(&with_option)
+                .chain(&with_key)
+                .any(|name| matches(&self.pattern, name))
     }
 }
 

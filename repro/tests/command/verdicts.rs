@@ -69,14 +69,15 @@ fn no_verdict_depends_on_messages_log_lines_or_names() {
         };
         let scratch = project("verdicts-reworded", UNITTEST, words);
         let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+        let tests = read_text(scratch.file("test_app.py"));
+        let leak = tests.split([' ', '(']).find(|word| word.starts_with("test_leak")).unwrap();
         let findings = [
             "tests (fault at a request): INCR at charge_patiently in app.py, on key late",
             "tests (fault at a request): SELECT charge at charge in app.py",
             "tests (fault at a request): SET at attempt in app.py, on key die",
             "tests (fault at a request): SET at attempt in app.py, on key hang",
-            "tests (no recovery): DEL at migrate in app.py, on key lock",
-            "tests (no recovery): GET at leak in app.py, on key leak",
-            "tests (no recovery): INCR at migrate in app.py, on key lock",
+            "tests (no recovery): RuntimeError at migrate in app.py",
+            &format!("tests (no recovery): hang at test_app.App.{leak}"),
         ];
         assert_eq!(strings(&found["signatures"], "kind"), findings, "seed {seed}");
         let items = item_subjects(&found);
@@ -298,7 +299,7 @@ run('dies', app.die)";
     in_directory(&scratch, EXPLORE)
         .exits(1)
         .prints("*.xml lacks 1 of its tests")
-        .prints("(no recovery): DEL at migrate");
+        .prints("(no recovery): failure at migrates");
 }
 
 #[test]

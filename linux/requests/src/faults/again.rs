@@ -112,7 +112,7 @@ impl RepeatedExploration for FindingSchedules {
         let (Some(former), Some(new)) = (&self.space.former, RequestDeviation::of_plan(&trial.plan)) else {
             return true;
         };
-        let has_symptom = former.label.symptom == new.label.symptom || former.label.predates_keys();
+        let has_symptom = former.label.digest() == new.label.digest() || former.label.predates_keys();
         let has_function = former.label.function == new.label.function;
         let is_alike = former.label.shape_and_key().0 == new.label.shape_and_key().0;
         // Without a function, the request has no other mark than its shape.
@@ -137,7 +137,7 @@ impl RepeatedExploration for FindingSchedules {
             let symptom = decided.min_by_key(|test| !test.ending.is_failure()).map(symptom);
             let tally = space.judge(world, *number, &mut trial, &mut outcome, &|| {})?;
             let may_remain = space.former.as_ref().is_some_and(|former| {
-                former.label.predates_keys() || symptom.is_none_or(|symptom| symptom == former.label.symptom)
+                former.label.predates_keys() || symptom.is_none_or(|symptom| symptom == former.label.digest())
             });
             let known = KnownTally::of(space.scenario);
             let new =

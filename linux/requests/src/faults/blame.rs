@@ -54,7 +54,10 @@ impl RunComparison<'_> {
         trial: &mut Trial,
         outcome: &mut Outcome,
     ) -> Result<RequestTally, UserError> {
-        let verdict = judge::decide(&mut self)?;
+        let verdict = match judge::decide(&mut self)? {
+            RequestVerdict::Review(reason) if self.shows_finding(reason, outcome)? => judge::UNRECOVERED,
+            verdict => verdict,
+        };
         let space = self.runner.space;
         let names = space.scenario.node_names();
         // The kind, the sentence and the timeline of each group.
@@ -63,7 +66,10 @@ impl RunComparison<'_> {
             RequestVerdict::Finding(rule) => {
                 // Only the label moves to a later request, so that the finding keeps the trace of its schedule.
                 let blamed = if verdict == judge::WRONG_RESULT { self.pipelined_cause()? } else { None };
-                let deviation = self.labelled(blamed.unwrap_or(self.schedule.request));
+                let mut deviation = self.labelled(blamed.unwrap_or(self.schedule.request));
+                if verdict == judge::UNRECOVERED {
+                    self.name_lasting(&mut deviation)?;
+                }
                 // The kind and the sentence follow from the plan, so that a replay has the same.
                 *trial = space.trial_with(self.schedule, deviation.clone());
                 *outcome = self.runner.execute(trial)?;
@@ -151,6 +157,9 @@ impl RunComparison<'_> {
             );
         } else if was_unnamed(&label.shape) {
             label.shape.clear();
+        }
+        if !space.former.as_ref().is_some_and(|former| former.label.predates_lasting()) {
+            label.set_lasting("", "");
         }
         label.add_script(&request.script_name);
         RequestDeviation { label, ..space.deviation(self.schedule) }

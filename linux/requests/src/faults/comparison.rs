@@ -2,8 +2,8 @@
 
 use super::call_site::{RequestSender, is_test_frame, package};
 use super::survey::BaselineRun;
-use super::symptoms::{RunSymptoms, are_alike, library_error};
-use super::traffic::SeenRequest;
+use super::symptoms::{RunSymptoms, are_alike, background, library_error};
+use super::traffic::{self, SeenRequest};
 use super::{RequestSchedule, RequestSpace};
 use crate::wire::WireProtocol;
 use crate::wire::shape::DataAccess;
@@ -15,6 +15,7 @@ use seedfast_sim::__private::RequestFault::{
 use seedfast_sim::__private::{ErrorOrigin, PlanKey, RepeatMode, TestEnding, TestExecution};
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Nanos, NoTrace, Outcome, World};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -22,6 +23,13 @@ use std::sync::Arc;
 const BACKOFFS: Range<Nanos> = 5_000_000..30_000_000_000;
 /// The longest pause that counts as a backoff if the test ends before the caller connects again.
 const MAX_OPEN_BACKOFF: Nanos = 3_000_000_000;
+
+/// What the repeats of a test do without a fault.
+#[derive(Clone)]
+pub(super) struct ControlRepeats {
+    have_passed: bool,
+    pub(super) background: BTreeSet<u32>,
+}
 
 /// Makes runs for one worker.
 pub(super) struct ControlRunner<'a> {
@@ -38,11 +46,23 @@ impl ControlRunner<'_> {
 
     /// Whether the test of a baseline passes all of its repeats without a fault.
     pub(super) fn is_repeatable(&mut self, baseline: usize) -> Result<bool, UserError> {
+        Ok(self.repeats(baseline)?.have_passed)
+    }
+
+    pub(super) fn repeats(&mut self, baseline: usize) -> Result<ControlRepeats, UserError> {
         let space = self.space;
         space.repeatable.get(baseline, || {
             let mut plan = space.baselines[baseline].plan.clone();
             plan.set(PlanKey::TestRepeats, RepeatMode::Always as u64);
-            Ok(self.execute(&Trial { seed: space.seed, plan })?.activity.has_passed_again())
+            let activity = self.execute(&Trial { seed: space.seed, plan })?.activity;
+            Ok(ControlRepeats {
+                have_passed: activity.has_passed_again(),
+                background: background(
+                    &space.baselines[baseline],
+                    &activity,
+                    &traffic::requests(&activity.conversations),
+                ),
+            })
         })
     }
 

@@ -113,12 +113,7 @@ impl RunComparison<'_> {
     /// Returns the place that an item asks to review: as near to the handler of the error as the runs show.
     fn subject(&self, verdict: RequestVerdict) -> String {
         let names = self.runner.space.scenario.node_names();
-        let place = self.request().place;
-        let programs = [place.caller, place.server].map(|node| {
-            let name = &names[usize::from(node)];
-            name.rsplit_once('-').map_or(name.as_str(), |(program, _)| program)
-        });
-        let route = programs.join(" to ");
+        let route = self.runner.space.deviation(self.schedule).route(&names);
         match (verdict, self.run.raiser(), self.run.status()) {
             (judge::REPLACED, Some(frame), _) => {
                 let label = RequestLabel {

@@ -15,6 +15,7 @@ mod comparison;
 pub(crate) mod drawn;
 mod items;
 mod judge;
+mod lasting;
 mod order;
 mod remains;
 mod resends;
@@ -89,8 +90,8 @@ pub(crate) struct RequestSpace {
     stacks: RunCache<(usize, RequestPlace), Vec<SourceFrame>>,
     /// The faults of the items to review, with their call sites.
     reviewed: RunCache<RequestSchedule, RequestDeviation>,
-    /// Whether the test of a baseline passes all of its repeats.
-    repeatable: RunCache<usize, bool>,
+    /// The repeats of the test of each baseline, without a fault.
+    repeatable: RunCache<usize, comparison::ControlRepeats>,
 }
 
 impl RequestSpace {

@@ -13,7 +13,7 @@ use seedfast_sim::__private::{
 };
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{Nanos, Outcome};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What one run shows by itself.
 pub(super) struct RunSymptoms {
@@ -45,6 +45,8 @@ pub(super) struct RunSymptoms {
     pub(super) has_later_request: bool,
     /// The last repeat of the test, if that has failed, and whether the server has replied in it.
     pub(super) relapse: Option<(TestRepeat, bool)>,
+    /// The shapes of the [`background`] requests around that repeat.
+    pub(super) background: BTreeSet<u32>,
     /// The time from the fault to the caller's next connection to that server, or else to the end of the test.
     pub(super) pause: Nanos,
     /// When the caller has closed the connection with the fault.
@@ -78,6 +80,29 @@ pub(super) fn library_error(test: &TestExecution) -> Option<&[SourceFrame]> {
     let chain = [&test.exception].into_iter().chain(&test.exception.causes);
     let mut stacks = chain.map(|error| &error.frames[..]).filter(|_| test.ending == TestEnding::Raised);
     stacks.find(|frames| frames.first().is_some_and(|frame| !frame.is_own))
+}
+
+/// Returns the shapes that timers send: in the long pause before the last repeat, or during that repeat if they are not
+/// the test's own. An event loop may run only while a test does.
+pub(super) fn background(
+    baseline: &BaselineRun,
+    activity: &RunActivity,
+    requests: &[SeenRequest],
+) -> BTreeSet<u32> {
+    let Some((first, repeat)) = activity.tests.first().zip(activity.repeats.first()) else {
+        return BTreeSet::new();
+    };
+    let time = &repeat.last.time;
+    let length = time.start.saturating_sub(first.time.end);
+    // The short pauses and the fixtures lie outside.
+    let pause = time.start - length / 2..time.start - length / 8;
+    let is_new = |one: &SeenRequest| {
+        one.shape.access != DataAccess::Routine
+            && baseline.requests.iter().all(|own| own.shape_id != one.shape_id)
+    };
+    let periodic =
+        requests.iter().filter(|one| pause.contains(&one.at) || (time.contains(&one.at) && is_new(one)));
+    periodic.map(|one| one.shape_id).collect()
 }
 
 /// Returns what is compared of a test.
@@ -119,6 +144,7 @@ impl RunSymptoms {
             let is_answered = own.any(|one| one.has_reply && is_on_route(one.place));
             (TestRepeat { last: without_words(&repeat.last), ..*repeat }, is_answered)
         });
+        let background = background(baseline, activity, &requests);
         requests.retain(|one| one.at <= test.time.end);
         let connections = activity.conversations.iter().filter(|one| is_on_route(one.end));
         let starts =
@@ -160,6 +186,7 @@ impl RunSymptoms {
                 .iter()
                 .any(|one| one.at > injected && one.place.caller == place.caller),
             relapse,
+            background,
             pause: starts.fold(test.time.end, Nanos::min).saturating_sub(injected),
             closed: activity.conversation(place).and_then(|own| own.closed),
             remains: baseline

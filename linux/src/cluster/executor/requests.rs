@@ -1,7 +1,7 @@
 //! The runs of an exploration of requests: their traffic, and their failures in terms of the request.
 //!
-//! The cause of such a failure is the request and the function that sends it, whichever test or assertion notices. The
-//! plan has both, so a replay gives the same kind.
+//! The cause of such a failure is the request and the function that sends it, whichever test or assertion notices. If the
+//! test does not recover, it is the lasting symptom instead. The plan has all these, so a replay gives the same kind.
 
 use crate::cluster::Cluster;
 use crate::job::messages::{JobQuery, JobRequest};
@@ -133,14 +133,14 @@ impl Cluster {
                     "if {clause}, the damage stays: in a later run without faults, {}",
                     consequence(&repeat.last)
                 );
-                failure.identity = self.cause(&deviation, test, NO_RECOVERY);
+                failure.identity = deviation.identity(&test.test.suite, NO_RECOVERY, &names);
                 continue;
             }
             let is_repeated = deviation.fault != RequestFault::LostRequest
                 && is_sent_again(&deviation, activity, test.time.end) == Some(true);
             let again = if is_repeated { "it is sent again, and " } else { "" };
             failure.what = format!("if {clause}, {again}{}", consequence(test));
-            failure.identity = self.cause(&deviation, test, FAULT_AT_REQUEST);
+            failure.identity = deviation.identity(&test.test.suite, FAULT_AT_REQUEST, &names);
         }
         // A server that was killed may need several starts, which the judge of crash loops bounds.
         let killed = match deviation.fault {
@@ -153,7 +153,7 @@ impl Cluster {
             let what = format!("if {clause}, {} exits", names[usize::from(node)]);
             let failure = failures.push_mut(FailureRecord::new(&test.test.suite, what));
             failure.node = Some(node);
-            failure.identity = self.cause(&deviation, test, SERVER_EXIT);
+            failure.identity = deviation.identity(&test.test.suite, SERVER_EXIT, &names);
         }
         if let Some(test) = waiting_test(&deviation, activity) {
             let caller = &names[usize::from(deviation.place.caller)];
@@ -162,26 +162,7 @@ impl Cluster {
             let failure = failures.push_mut(FailureRecord::new(&test.test.suite, what));
             failure.node = Some(deviation.place.caller);
             failure.identity.rule = NO_TIMEOUT.to_owned();
-            failure.identity.program = self.route(&deviation);
-        }
-    }
-
-    fn route(&self, deviation: &RequestDeviation) -> String {
-        let program = |node: u8| self.nodes().nth(node.into()).map_or("", |(program, _)| program.name);
-        format!("{} to {}", program(deviation.place.caller), program(deviation.place.server))
-    }
-
-    fn cause(&self, deviation: &RequestDeviation, test: &TestExecution, rule: &str) -> FailureIdentity {
-        let (shape, key) = deviation.label.shape_and_key();
-        let caller =
-            deviation.label.caller().unwrap_or_else(|| format!("a call from {}", self.route(deviation)));
-        FailureIdentity {
-            invariant: test.test.suite.clone(),
-            rule: rule.to_owned(),
-            // Drivers send one script in both ways.
-            program: if shape == "EVAL" { "EVALSHA" } else { shape }.to_owned(),
-            frames: vec![caller + key],
-            ..FailureIdentity::default()
+            failure.identity.program = deviation.route(&names);
         }
     }
 }

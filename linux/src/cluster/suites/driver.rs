@@ -462,6 +462,7 @@ impl SuiteDriver {
             turns: state.test.turns,
             error: clipped(error),
             line: line.to_owned(),
+            statement: verdict.statement,
             exception: verdict.exception.or(stray).unwrap_or_default(),
             origin: verdict.origin,
             lacks_report: self.spec.junit.is_some()
@@ -469,7 +470,7 @@ impl SuiteDriver {
                 && state.status.is_some_and(|status| status != 0 && !SIGNAL_STATUSES.contains(&status)),
             output: output.to_owned(),
         };
-        EndedTest { execution, statement: verdict.statement }
+        EndedTest { statement: execution.statement.clone(), execution }
     }
 }
 

@@ -285,7 +285,7 @@ fn each_hook_runs_its_test_again_in_the_same_process() {
         );
         in_directory(&scratch, "explore c.toml -j1 --rerun 0")
             .exits(1)
-            .prints("(no recovery): GET")
+            .prints("(no recovery): ")
             .prints(" 0 to review");
     }
 }

@@ -1,0 +1,90 @@
+//! One lasting symptom is one finding of `explore`, and what 0.1.6 has written about its requests still applies.
+
+use crate::cluster_file::in_directory;
+use crate::fakes::Scratch;
+use crate::requests::strings;
+
+const CLUSTER: &str = "
+server.store = { command = 'python3 -S store.py', files = 'store.py' }
+suite.tests = { command = 'python3 -m unittest', files = ['app.py', 'test_app.py'] }
+";
+const EXPLORE: &str = "explore c.toml -j1 --rerun 0";
+/// The lines that 0.1.6 has printed for this project.
+const FORMER_LINES: &str = include_str!("lasting/known-0.1.6.txt");
+const LOCK: &str = "tests (no recovery): RuntimeError at migrate in app.py";
+
+fn project(name: &str) -> Scratch {
+    let scratch = Scratch::new(name);
+    scratch.put("c.toml", CLUSTER);
+    scratch.put("store.py", include_str!("requests/store.py"));
+    scratch.put("app.py", include_str!("lasting/app.py"));
+    scratch.put("test_app.py", include_str!("lasting/test_app.py"));
+    scratch
+}
+
+fn make_known(scratch: &Scratch, lines: &str) {
+    scratch.put("c.toml", format!("{CLUSTER}[known]\n{lines}"));
+}
+
+fn former_line(part: &str) -> &'static str {
+    FORMER_LINES.lines().find(|line| line.contains(part)).unwrap()
+}
+
+#[test]
+fn each_symptom_is_one_finding_that_includes_its_items() {
+    let scratch = project("lasting-findings");
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+    let of_worker = |name| {
+        let statement = format!("self.assertTrue(app.{name}.finishes())");
+        format!("tests (no recovery): AssertionError at `{statement}` in test_app.App.test_order")
+    };
+    assert_eq!(strings(&found["signatures"], "kind"), [&*of_worker("mailer"), &of_worker("shipper"), LOCK]);
+    // The store loses its data in a kill, so no such run is a finding.
+    let items = strings(&found["review"], "kind");
+    assert!(items.len() == 2 && items.iter().all(|item| item.contains("server killed")), "{items:?}");
+    let bundle = strings(&found["signatures"], "bundle")[2];
+    in_directory(&scratch, &format!("fixed {bundle} -j1")).exits(1).prints("NOT FIXED");
+}
+
+#[test]
+fn a_former_known_line_covers_its_whole_finding_and_no_other() {
+    let scratch = project("lasting-known");
+    make_known(&scratch, FORMER_LINES);
+    let ran = in_directory(&scratch, EXPLORE).exits(0);
+    assert!(!ran.out.contains("TO REVIEW") && !ran.out.contains("not seen"), "{}", ran.out);
+    make_known(&scratch, former_line("DEL at migrate"));
+    in_directory(&scratch, &format!("{EXPLORE} --test upgrade")).exits(0);
+    make_known(&scratch, former_line("SET at mail"));
+    in_directory(&scratch, &format!("{EXPLORE} --test order")).exits(1).prints(": 1 finding;");
+}
+
+#[test]
+fn a_former_regression_fails_until_its_former_or_its_present_kind_is_known() {
+    let scratch = project("lasting-regression");
+    std::fs::create_dir_all(scratch.file("seedfast-regressions/c")).unwrap();
+    scratch.put("seedfast-regressions/c/a.regression", include_str!("lasting/lock-0.1.6.regression"));
+    let present = format!("lock = '^{LOCK}$'");
+    for (lines, expected) in [("", "failed"), (former_line("DEL at migrate"), "known"), (&present, "known")] {
+        make_known(&scratch, lines);
+        let found = in_directory(&scratch, &format!("{EXPLORE} --test upgrade --json")).json();
+        assert_eq!(found["regressions"][0]["result"], expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_subcommand_is_no_key_except_in_a_former_known_line() {
+    let scratch = project("lasting-subcommand");
+    let app = "import os\ndef greet():\n    try: call('CLIENT SETINFO')\n    except OSError: os._exit(1)\n";
+    scratch.put("app.py", [include_str!("lasting/app.py"), app].concat());
+    scratch.put(
+        "test_app.py",
+        "import app, unittest\nclass App(unittest.TestCase):\n    def test(self): app.greet()",
+    );
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+    let start = "tests (fault at a request): CLIENT";
+    assert_eq!(strings(&found["signatures"], "kind"), [format!("{start} SETINFO at greet in app.py")]);
+    for (key, code) in [(", on key SETINFO", 0), ("", 0), (", on key SETNAME", 1)] {
+        make_known(&scratch, &format!("a = '^{start} at greet in app.py{key}$'"));
+        in_directory(&scratch, EXPLORE).exits(code);
+    }
+}
