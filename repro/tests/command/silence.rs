@@ -18,7 +18,7 @@ const PAUSE: &str = "kind = 'pause', on = 'leader-0', lasts = '2s', sampled = fa
 const KILL: &str = "kind = 'crash', on = 'leader-0', loss = 'process', cut = 'now', restart_after = '2s'";
 const POWER_LOSS: &str = "kind = 'crash', on = 'leader-0', loss = 'power', cut = 'now', restart_after = '2s'";
 const LOSS: &str =
-    "kind = 'degrade', network = { latency_min = 1000, latency_max = 1000, loss = 1000000 }, lasts = '2s'";
+    "kind = 'degrade', network = { latency_min = '1ms', latency_max = '1ms', loss = 1000000 }, lasts = '2s'";
 const RESET: &str = "fault = 'reset', on = 'leader-0'";
 const ELSEWHERE: &str = "kind = 'isolate', on = 'waits-0', clients_too = false, lasts = '5s'";
 
@@ -75,6 +75,6 @@ fn a_follower_that_stops_without_its_leader_holds_under_the_default_faults() {
     let scratch = project("silence-drawn");
     scratch.put("c.toml", CLUSTER);
     for (way, reaction) in [("stream", "stops"), ("watchdog", "stops"), ("stream", "drains")] {
-        assert_eq!(verdict(&scratch, way, reaction, 100), "warning", "{way}, {reaction}");
+        assert_eq!(verdict(&scratch, way, reaction, 60), "warning", "{way}, {reaction}");
     }
 }

@@ -90,11 +90,13 @@ pub(super) struct ReplyWatch {
     first_asked_at: Option<Nanos>,
     has_replies: bool,
     /// How often the peer's program had died when the connection began.
-    pub(super) peer_deaths: u32,
+    peer_deaths: u32,
+    /// How often it had ended in any way, also with its node.
+    pub(super) peer_ends: u32,
 }
 
 impl ReplyWatch {
-    pub(super) fn new(peer_deaths: u32, silence: SilenceWatch) -> Self {
+    pub(super) fn new(peer_deaths: u32, peer_ends: u32, silence: SilenceWatch) -> Self {
         ReplyWatch {
             http: HttpExchange::default(),
             silence,
@@ -102,6 +104,7 @@ impl ReplyWatch {
             first_asked_at: None,
             has_replies: false,
             peer_deaths,
+            peer_ends,
         }
     }
 
@@ -171,8 +174,8 @@ impl NetworkStack {
 impl SocketCall<'_> {
     pub(super) fn watch_of(&self, key: ConnectionKey) -> ReplyWatch {
         let faults = self.network.faults_of(self.progress, key.host(), key.stream);
-        let deaths = self.progress.readiness.availability.of(key.host()).deaths;
-        ReplyWatch::new(deaths, SilenceWatch::new(self.caller.now(), faults))
+        let peer = self.progress.readiness.availability.of(key.host());
+        ReplyWatch::new(peer.deaths, peer.ends, SilenceWatch::new(self.caller.now(), faults))
     }
 
     /// Notes a read, whose data is in the scratch buffer.

@@ -29,11 +29,13 @@ pub(super) struct SilenceWatch {
     faults: Disturbance,
     /// The faults up to the last arrival on a connection, which may be unread.
     arrival: Disturbance,
+    /// Whether that data has ended a silence.
+    has_resumed: bool,
 }
 
 impl SilenceWatch {
     pub(super) fn new(now: Nanos, faults: Disturbance) -> Self {
-        SilenceWatch { began_at: now, received_at: now, shortest_pause: None, faults, arrival: faults }
+        SilenceWatch { began_at: now, received_at: now, faults, arrival: faults, ..Self::default() }
     }
 
     /// Returns whether the data ends a silence.
@@ -45,7 +47,9 @@ impl SilenceWatch {
         }
         self.received_at = now;
         self.faults = faults;
-        was_silent && pause >= MIN_TIMEOUT
+        // The first turn after a pause of this node may still have the clock reading from before it.
+        let has_resumed = std::mem::replace(&mut self.has_resumed, was_silent);
+        (was_silent || has_resumed) && pause >= MIN_TIMEOUT
     }
 
     fn is_silent(&self, now: Nanos, faults: Disturbance) -> bool {
@@ -96,7 +100,7 @@ impl NetworkStack {
         let peer = connection.key.host();
         let faults = self.faults_of(progress, peer, connection.key.stream);
         let pipe = &connection.pipe;
-        let has_died = connection.watch.peer_deaths != progress.readiness.availability.of(peer).deaths;
+        let has_died = connection.watch.peer_ends != progress.readiness.availability.of(peer).ends;
         let has_cause =
             faults.is_active || (has_died && peer != self.node) || (pipe.opening && faults.count > 0);
         let is_cut = (connection.is_over || pipe.ended) && pipe.unread.is_empty() && has_cause;
