@@ -63,10 +63,12 @@ fn a_former_regression_fails_until_its_former_or_its_present_kind_is_known() {
     let scratch = project("lasting-regression");
     std::fs::create_dir_all(scratch.file("seedfast-regressions/c")).unwrap();
     scratch.put("seedfast-regressions/c/a.regression", include_str!("lasting/lock-0.1.6.regression"));
+    let tests = include_str!("lasting/test_app.py").replace("test_order", "order");
+    scratch.put("test_app.py", tests);
     let present = format!("lock = '^{LOCK}$'");
     for (lines, expected) in [("", "failed"), (former_line("DEL at migrate"), "known"), (&present, "known")] {
         make_known(&scratch, lines);
-        let found = in_directory(&scratch, &format!("{EXPLORE} --test upgrade --json")).json();
+        let found = in_directory(&scratch, &format!("{EXPLORE} --json")).json();
         assert_eq!(found["regressions"][0]["result"], expected, "{lines}");
     }
 }
