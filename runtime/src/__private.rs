@@ -8,6 +8,7 @@ pub use crate::native::frame;
 pub use crate::native::serve::{HostResponder, RequestRoute, serve_client};
 use crate::outbox::Outbox;
 use crate::runtime::clients::{Clients, Connection, Limits};
+use crate::runtime::drive::Stop;
 pub use crate::transport::journals::supersedes;
 pub use crate::transport::mesh::directory::{MeshControl, PeerDirectory, open_without_registry};
 pub use crate::transport::mesh::{check_announcements, queue_overflows, report_queues};
@@ -26,6 +27,12 @@ pub fn protocol_clients(limits: Limits) -> Clients {
 /// Whether all connections together have so many requests in progress that a front end should parse few ahead.
 pub fn is_crowded(connection: &Connection) -> bool {
     connection.is_crowded()
+}
+
+/// Makes the loop that has this signal wait for `prerequisite` before the outputs of its current burst take effect. No
+/// turn runs meanwhile, but the other tasks of the thread do.
+pub fn defer_outputs(stop: &Stop, prerequisite: impl Future<Output = ()> + 'static) {
+    stop.add_prerequisite(alloc::boxed::Box::pin(prerequisite));
 }
 
 /// Position of the verb in a request to a replica of `seedfast-core`, after the checksum and the version.

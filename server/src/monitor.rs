@@ -26,6 +26,7 @@ use seedfast_core::{Duration, PeerSet};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
 use seedfast_node::__private::directory::log_write_strategy;
+use seedfast_node::__private::file_writer::FileWriter;
 use seedfast_node::__private::listeners::transport_counters;
 use seedfast_runtime_real::device::WriteStrategy;
 use seedfast_runtime_real::{Abilities, IoBackend, RealRuntime, open_more_files};
@@ -303,7 +304,7 @@ impl Monitor {
 
     /// Records an upgrade in the identity file of `data`, so that older builds refuse the directory. Those of version 1
     /// would take its snapshot for a damaged one.
-    pub(crate) async fn record_upgrade(self: Rc<Self>, data: PathBuf) {
+    pub(crate) async fn record_upgrade(self: Rc<Self>, data: PathBuf, files: FileWriter) {
         let Monitor { runtime, replicas, identity, .. } = &*self;
         let mut recorded = identity.version;
         // A leader with an older build upgrades only to its own version, so there may be several steps.
@@ -315,7 +316,9 @@ impl Monitor {
                 continue;
             }
             recorded = version;
-            match (DirectoryIdentity { version, ..identity.clone() }).write(&data) {
+            let upgraded = DirectoryIdentity { version, ..identity.clone() };
+            let directory = data.clone();
+            match files.run(move || upgraded.write(&directory)).await {
                 Ok(()) => info!(version, "the cluster was upgraded"),
                 Err(why) => warn!(
                     "the upgrade cannot be recorded in {} ({why}): start no older build there",

@@ -12,6 +12,7 @@ use seedfast_core::runtime::drive::{DriveEnd, Tap};
 use seedfast_core::transport::MeshView;
 use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Output, Process, Start};
 use seedfast_kv::{Limits, recorded};
+use seedfast_node::__private::file_writer::FileWriter;
 use seedfast_node::__private::record::WatchedRecorder;
 pub(crate) use seedfast_node::__private::record::{RecordOptions, again};
 use seedfast_runtime_real::RealRuntime;
@@ -31,15 +32,16 @@ impl RecordedReplica {
     ///
     /// # Errors
     /// The directory cannot be used.
-    pub(crate) fn begin(
+    pub(crate) async fn begin(
         options: RecordOptions,
+        files: &FileWriter,
         config: &Config,
         limits: Limits,
         start: &Start,
         shared: SharedReplica,
         now: Now,
     ) -> Result<Self, ExitError> {
-        let tape = options.begin(start.node)?;
+        let tape = options.begin(start.node, files).await?;
         let header = || {
             let mut header = recorded::header(config, limits, start, now.wall);
             if shared.store(ChunkedMachine::is_legacy) {
@@ -56,12 +58,13 @@ impl RecordedReplica {
     pub(crate) fn renewal(
         &self,
         runtime: &RealRuntime,
+        files: &FileWriter,
         node: NodeId,
         mesh: MeshView<SecureRuntime>,
     ) -> impl Future<Output = ()> + use<> {
         let (options, shared) = (self.options.clone(), self.shared.clone());
         let is_needed = self.recorder.as_ref().map(WatchedRecorder::needs_renewal);
-        options.renewal(node, runtime.clone(), move || {
+        options.renewal(node, runtime.clone(), files.clone(), move || {
             is_needed.as_ref().is_some_and(|is_needed| is_needed())
                 && shared.status().is_some_and(|status| status.leads.is_none())
                 && shared.members().is_some_and(|members| {

@@ -159,6 +159,7 @@ async fn node(
     assembly.secure.observations = observations.transpose()?;
     let (secure, runtime, stop) =
         (assembly.secure.clone(), assembly.secure.real.clone(), assembly.stop.clone());
+    let files = assembly.files.clone();
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = directory::open_journal(&runtime, identity.media, data).await?;
     let lost = lost_journal(&options, &cluster, &identity);
@@ -210,17 +211,12 @@ async fn node(
         replica.set_restored(identity.is_restored());
         let shared = SharedReplica::new(group, replica, service.clone(), roster.clone());
         let record = options.server.record.of_group(group, identity.groups);
-        processes.push(RecordedReplica::begin(
-            record,
-            &config,
-            limits,
-            &start,
-            shared.clone(),
-            runtime.now(),
-        )?);
+        let recorded =
+            RecordedReplica::begin(record, &files, &config, limits, &start, shared.clone(), runtime.now());
+        processes.push(recorded.await?);
         replicas.push(shared);
     }
-    let admin = Admin::new(&runtime, &clients, &replicas, &roster, *id, &options);
+    let admin = Admin::new(&runtime, &files, &clients, &replicas, &roster, *id, &options);
     let monitor = Rc::new(Monitor {
         runtime: runtime.clone(),
         replicas,
@@ -235,7 +231,7 @@ async fn node(
     admin.register(&service);
     admin.supervise_repairs(options.repair);
     runtime.spawn(admin.clone().keep_priorities());
-    runtime.spawn(monitor.clone().record_upgrade(data.clone()));
+    runtime.spawn(monitor.clone().record_upgrade(data.clone(), files.clone()));
     monitor
         .introduce(&here.to_string(), &options.server.listen_peers.as_ref().unwrap_or(&me.peers).to_string());
 
@@ -257,7 +253,7 @@ async fn node(
     runtime.spawn(monitor.clone().report(service.clone(), stop.clone()));
 
     let renewal = record::first_of(
-        processes.iter().map(|process| process.renewal(&runtime, *id, endpoint.watch())).collect(),
+        processes.iter().map(|process| process.renewal(&runtime, &files, *id, endpoint.watch())).collect(),
     );
     assembly.supervise(Rc::new(ReplicaShutdown { admin, service, connections }), renewal);
     let mut ports = Ports { endpoint, devices, clients, stop };
@@ -271,6 +267,7 @@ async fn node(
         false => drive(&secure, &mut groups, start, &mut ports, &mut ()).await,
     };
     groups.into_inner().into_iter().for_each(|process| process.end(&ended));
+    files.flush(&runtime).await;
     let path = journal(data);
     if monitor.is_disowned(is_refused) {
         return Err(monitor.disowned(data));

@@ -2,8 +2,7 @@
 
 use crate::definition::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{ClusterId, Input, Now, OperationId, Output, Step};
-use seedfast_node::__private::exit_error::ExitError;
-use seedfast_node::__private::record::{RecordOptions, WatchedRecorder};
+use seedfast_node::__private::record::{Tape, WatchedRecorder};
 use seedfast_runtime::recording::__private::ProtocolHeader;
 use seedfast_runtime::runtime::drive::{DriveEnd, Tap};
 
@@ -16,14 +15,9 @@ pub(crate) struct RecordingTap {
 }
 
 impl RecordingTap {
-    pub(crate) fn begin(
-        options: &RecordOptions,
-        protocol: &str,
-        cluster: ClusterId,
-        config: &NodeConfig,
-    ) -> Result<Self, ExitError> {
+    pub(crate) fn begin(tape: Option<Tape>, protocol: &str, cluster: ClusterId, config: &NodeConfig) -> Self {
         let NodeConfig { node, nodes, settings, .. } = config.clone();
-        let Some(tape) = options.begin(node)? else { return Ok(Self::default()) };
+        let Some(tape) = tape else { return Self::default() };
         let header = ProtocolHeader {
             protocol: protocol.into(),
             release: env!("CARGO_PKG_VERSION").into(),
@@ -35,7 +29,7 @@ impl RecordingTap {
             has_lost_data: config.origin == NodeOrigin::LostData,
             settings,
         };
-        Ok(RecordingTap { recorder: Some(WatchedRecorder::new(&header.encode(), tape)), pending: Vec::new() })
+        RecordingTap { recorder: Some(WatchedRecorder::new(&header.encode(), tape)), pending: Vec::new() }
     }
 
     /// Returns a function that says whether the recording has ended, and a restart would yield a useful new one.

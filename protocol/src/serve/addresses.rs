@@ -13,11 +13,13 @@ use crate::stack::{ClientFrontEnd, NodeRoster};
 use seedfast_boundary::NodeId;
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::__private::file_writer::FileWriter;
 use seedfast_node::__private::identity::{IdentityFormat, UnusableIdentity, with_checksum};
 use seedfast_node::__private::security::SecureRuntime;
 use seedfast_runtime::transport::Mesh;
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 use std::{fs, io};
 use tracing::{info, warn};
 
@@ -84,17 +86,15 @@ impl KnownAddresses {
         runtime: &SecureRuntime,
         mesh: &Mesh<SecureRuntime>,
         front_end: &ClientFrontEnd,
+        files: &FileWriter,
     ) -> NodeRoster<SecureRuntime> {
         shapes::warn_if_untraceable(&self.introduction.shapes);
         front_end.introduce(&self.introduction.encode());
-        let (data, front_end) = (self.data.clone(), front_end.clone());
+        let front_end = front_end.clone();
+        let store = store_in_background(files.clone(), self.data.clone());
         let introduction = RefCell::new(self.introduction.clone());
         let roster = NodeRoster::new(runtime, mesh, self.node, self.book.clone(), move |book| {
-            if let Err(why) = store(&data, book) {
-                warn!(
-                    "the file `{FILE}` cannot be written ({why}), so after a restart this node depends on its peers for new addresses"
-                );
-            }
+            store(book);
             let mut introduction = introduction.borrow_mut();
             log_changes(&introduction.book.replace(book.clone()).unwrap_or_default(), book);
             front_end.introduce(&introduction.encode());
@@ -203,6 +203,28 @@ fn log_changes(former: &ClusterBook, book: &ClusterBook) {
     if book.members != former.members {
         let members: Vec<u8> = book.members.iter().map(|node| node.0).collect();
         info!(version = book.version, "the members are {members:?}");
+    }
+}
+
+/// Returns a function that has a book stored, and does not wait for that: a node that lacks the latest book after a
+/// crash gets it from its peers. While the disk hangs, only the latest book waits.
+fn store_in_background(files: FileWriter, data: PathBuf) -> impl Fn(&ClusterBook) {
+    let latest = Arc::new(Mutex::new(None));
+    move |book| {
+        let is_queued = latest.lock().expect("no holder panics").replace(book.clone()).is_some();
+        if is_queued {
+            return;
+        }
+        let latest = latest.clone();
+        let data = data.clone();
+        drop(files.run(move || {
+            let book = latest.lock().expect("no holder panics").take().expect("each job has a book");
+            if let Err(why) = store(&data, &book) {
+                warn!(
+                    "the file `{FILE}` cannot be written ({why}), so after a restart this node depends on its peers for new addresses"
+                );
+            }
+        }));
     }
 }
 

@@ -84,6 +84,7 @@ impl ServedNode {
         server.secure.observations = tracing::enabled!(Level::DEBUG).then(log_sink);
         let (secure, runtime, stop) =
             (server.secure.clone(), server.secure.real.clone(), server.stop.clone());
+        let files = server.files.clone();
         let devices = vec![directory::open_journal(&runtime, identity.media, data).await?];
         log_backend(&runtime);
         directory::log_write_strategy(identity.size, devices[0].means());
@@ -98,7 +99,7 @@ impl ServedNode {
         let mut endpoint = server.open_ports(identity.cluster, me, &cluster.replicas, identification).await?;
         let differences = shapes::check_peers(&mut endpoint, definition);
         let front_end = ClientFrontEnd::new(options.client_timeout.into());
-        let roster = known.attach(&secure, &endpoint, &front_end);
+        let roster = known.attach(&secure, &endpoint, &front_end, &files);
         let (mesh, if_lost) = (endpoint.watch(), if_lost(definition));
         let check_accepted = || match mesh.reformatted() {
             Some(why) => {
@@ -107,18 +108,22 @@ impl ServedNode {
             None => Ok(()),
         };
         stack::join(&secure, &endpoint, roster.members().without(node)).await;
+        files.flush(&runtime).await;
         check_accepted()?;
 
-        // This task does not wait again before the first turn, so no other one sees a process that has not started.
-        let mut tap = RecordingTap::begin(&flags.record, definition.name, identity.cluster, config)?;
-        let incarnation = incarnation::next(data).map_err(|why| {
+        let tape = flags.record.begin(node, &files).await?;
+        let mut tap = RecordingTap::begin(tape, definition.name, identity.cluster, config);
+        let counted = data.clone();
+        let incarnation = files.run(move || incarnation::next(&counted)).await.map_err(|why| {
             ExitError::usage(format!("{}: this start cannot be counted: {why}", data.display()))
         })?;
+        // This task does not wait again before the first turn, so no other one sees a process that has not started.
         let hosted = HostedProcess::new(
             definition.with_inner_kinds().process(config),
             config.nodes,
             roster,
             data.clone(),
+            files.clone(),
             stop.clone(),
         );
         let mut process = SharedProcess { hosted: Rc::new(hosted.into()), clock: runtime.clone() };
@@ -142,7 +147,10 @@ impl ServedNode {
         }
         let (needs_renewal, watched) = (tap.needs_renewal(), health.clone());
         let may_restart = move || needs_renewal() && watched.disconnected_members().is_empty();
-        server.supervise(health.clone(), flags.record.clone().renewal(node, runtime.clone(), may_restart));
+        server.supervise(
+            health.clone(),
+            flags.record.clone().renewal(node, runtime.clone(), files.clone(), may_restart),
+        );
         runtime.spawn(monitor::run(health.clone(), differences, clients.clone(), stop.clone(), if_lost));
         info!(
             protocol = definition.name,
@@ -159,6 +167,7 @@ impl ServedNode {
         let mut ports = Ports { endpoint, devices, clients, stop };
         let ended = drive(&secure, &mut process, start, &mut ports, &mut tap).await;
         tap.finish(&ended);
+        files.flush(&runtime).await;
         check_accepted()?;
         if let Some(why) = &process.hosted.borrow().refusal {
             return Err(ExitError::usage(why));

@@ -7,12 +7,14 @@ use crate::stack::NodeRoster;
 use crate::types::log_shapes;
 use seedfast_boundary::__private::{HostNote, with_notes};
 use seedfast_boundary::{Input, Now, Outbox, PeerSet, Process};
+use seedfast_node::__private::file_writer::FileWriter;
 use seedfast_node::__private::security::SecureRuntime;
+use seedfast_runtime::__private::defer_outputs;
 use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::runtime::drive::Stop;
 use seedfast_runtime_real::RealRuntime;
 use seedfast_typed::__private::TypeShapes;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::Rc;
 use tracing::{info, warn};
@@ -26,11 +28,13 @@ pub(super) struct SharedProcess {
 pub(super) struct HostedProcess {
     pub(super) process: Box<dyn InspectableProcess>,
     data: PathBuf,
+    files: FileWriter,
     stop: Stop,
     /// The newest members that the protocol has reported, and their version.
     pub(super) members: (PeerSet, u64),
     pub(super) roster: NodeRoster<SecureRuntime>,
     has_recovered: bool,
+    is_storing_types: Rc<Cell<bool>>,
     /// The shapes of the log, from when it is opened. A node has one device, so further logs are not checked.
     opened: Option<TypeShapes>,
     stored: Option<TypeShapes>,
@@ -45,15 +49,18 @@ impl HostedProcess {
         founders: PeerSet,
         roster: NodeRoster<SecureRuntime>,
         data: PathBuf,
+        files: FileWriter,
         stop: Stop,
     ) -> Self {
         HostedProcess {
             process,
             data,
+            files,
             stop,
             members: (founders, 0),
             roster,
             has_recovered: false,
+            is_storing_types: Rc::default(),
             opened: None,
             stored: None,
             figures: TurnFigures::default(),
@@ -62,7 +69,7 @@ impl HostedProcess {
     }
 
     pub(super) fn is_recovering(&self) -> bool {
-        self.opened.is_some() && !self.has_recovered
+        self.opened.is_some() && !self.has_recovered || self.is_storing_types.get()
     }
 
     /// Warns at once about each further tenth of the limit, because the protocol may halt in this turn.
@@ -96,16 +103,24 @@ impl HostedProcess {
         if self.stored.is_none() && self.figures.incarnation > 1 {
             info!("the data has no record of its types, so it is taken to have those of this program");
         }
-        if self.stored.as_ref() != Some(&updated)
-            && let Err(why) = shapes::store(&self.data, &updated)
-        {
-            // The journal is preallocated, so the node can still serve on a full file system.
-            warn!(
-                "the file `{}` cannot be written ({why}): restart this build before you deploy another",
-                shapes::FILE
-            );
+        if self.stored.replace(updated.clone()).as_ref() == Some(&updated) {
+            return;
         }
-        self.stored = Some(updated);
+        let data = self.data.clone();
+        let written = self.files.run(move || shapes::store(&data, &updated));
+        let is_storing = self.is_storing_types.clone();
+        is_storing.set(true);
+        // No record of a new type may reach the log before the file makes older builds refuse it.
+        defer_outputs(&self.stop, async move {
+            if let Err(why) = written.await {
+                // The journal is preallocated, so the node can still serve on a full file system.
+                warn!(
+                    "the file `{}` cannot be written ({why}): restart this build before you deploy another",
+                    shapes::FILE
+                );
+            }
+            is_storing.set(false);
+        });
     }
 
     fn take_note(&mut self, note: HostNote) {

@@ -5,6 +5,7 @@
 use crate::backend::BackendOptions;
 use crate::cluster::{ClusterMember, HostPort};
 use crate::exit_error::ExitError;
+use crate::file_writer::FileWriter;
 use crate::listeners::{self, RESERVED, Visit, accept_all};
 use crate::log::LogOptions;
 use crate::record::{self, RecordOptions};
@@ -87,6 +88,7 @@ pub struct ServerAssembly {
     pub secure: SecureRuntime,
     /// The signal for the loop that drives the process.
     pub stop: Stop,
+    pub files: FileWriter,
     flags: ServerFlags,
     owner: ProcessOwner,
     client_addresses: Vec<String>,
@@ -116,6 +118,7 @@ pub fn run<F: Future<Output = Result<(), ExitError>>>(
         let server = ServerAssembly {
             secure,
             stop,
+            files: FileWriter::start(),
             flags,
             owner,
             client_addresses,

@@ -18,11 +18,13 @@ use crate::output::Output;
 use crate::process::Process;
 use crate::storage::{Completion, Failure};
 use crate::time::{Instant, Now};
+use alloc::boxed::Box;
 use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cell::RefCell;
 use core::future::poll_fn;
+use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
 
 pub use crate::compat::names::runtime_drive::*;
@@ -74,6 +76,8 @@ pub struct Stop(Rc<RefCell<StopState>>);
 struct StopState {
     asked: bool,
     driver: Option<Waker>,
+    /// What has to complete before the outputs of the current burst take effect.
+    prerequisites: Vec<Pin<Box<dyn Future<Output = ()>>>>,
 }
 
 impl Stop {
@@ -92,6 +96,21 @@ impl Stop {
             remember(&mut state.driver, cx);
         }
         state.asked
+    }
+
+    pub(crate) fn add_prerequisite(&self, prerequisite: Pin<Box<dyn Future<Output = ()>>>) {
+        self.0.borrow_mut().prerequisites.push(prerequisite);
+    }
+
+    /// Ready with true once no prerequisite is left, or with false if the end is requested before that.
+    fn poll_prerequisites(&self, cx: &mut Context<'_>) -> Poll<bool> {
+        let mut pending = core::mem::take(&mut self.0.borrow_mut().prerequisites);
+        pending.retain_mut(|prerequisite| prerequisite.as_mut().poll(cx).is_pending());
+        if pending.is_empty() {
+            return Poll::Ready(true);
+        }
+        self.0.borrow_mut().prerequisites.append(&mut pending);
+        if self.is_requested(cx) { Poll::Ready(false) } else { Poll::Pending }
     }
 }
 
@@ -148,6 +167,11 @@ pub async fn drive<R: Runtime, P: Process + ?Sized>(
     drive.inputs.push(Input::Start(start));
     loop {
         drive.finish_burst(process, tap);
+        if !poll_fn(|cx| ports.stop.poll_prerequisites(cx)).await {
+            // The outputs are lost, as in a crash.
+            tap.burst();
+            return DriveEnd::Stopped;
+        }
         drive.execute_outputs(ports, tap);
         if let Some(why) = drive.halted.take() {
             return DriveEnd::Halted(why);

@@ -11,6 +11,7 @@ use seedfast_core::paxos::{NEWEST_VERSION, ReplicaStatus, Slot};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::clients::Clients;
 use seedfast_core::{Buffer, Duration, NodeId};
+use seedfast_node::__private::file_writer::FileWriter;
 use seedfast_runtime_real::RealRuntime;
 use std::cell::Cell;
 use std::fmt::Display;
@@ -36,6 +37,7 @@ pub(super) struct GroupAdmin {
     pub(super) me: NodeId,
     pub(super) roster: Roster,
     pub(super) files: PreservedFiles,
+    pub(super) writer: FileWriter,
     /// The priority that an operator has chosen.
     pub(super) priority: Cell<Option<u8>>,
     pub(super) election_timeout: Option<Duration>,

@@ -16,6 +16,7 @@ use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::clients::Clients;
 use seedfast_core::{Duration, NodeId};
 use seedfast_kv::server::RespService;
+use seedfast_node::__private::file_writer::FileWriter;
 use seedfast_runtime_real::RealRuntime;
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -73,6 +74,7 @@ pub(crate) struct Admin {
 impl Admin {
     pub(crate) fn new(
         runtime: &RealRuntime,
+        writer: &FileWriter,
         clients: &Clients,
         replicas: &[SharedReplica],
         roster: &Roster,
@@ -87,6 +89,7 @@ impl Admin {
             me,
             roster: roster.clone(),
             files: PreservedFiles::of(&options.data),
+            writer: writer.clone(),
             priority: Cell::new(options.priority),
             election_timeout: options.election_timeout,
         });

@@ -39,7 +39,7 @@ impl GroupAdmin {
             let conflict = self.replica.get().log_conflict();
             if let Some((peer, _)) = conflict.filter(|_| conflict != marked && !self.has_conflict()) {
                 owes_backup = true;
-                if let Err(why) = self.mark_conflict(peer) {
+                if let Err(why) = self.mark_conflict(peer).await {
                     self.report(mode, Err(why)).await;
                     continue;
                 }
@@ -91,11 +91,13 @@ impl GroupAdmin {
     }
 
     /// Raises the alarm for logs that differ, and makes it outlast a restart.
-    fn mark_conflict(&self, peer: NodeId) -> Result<(), String> {
+    async fn mark_conflict(&self, peer: NodeId) -> Result<(), String> {
         warn!(group = self.replica.label(), peer = peer.0, "the log of a peer differs at a decided slot");
         let group = self.replica.group();
         self.replica.repairs().conflict = Some(self.files.conflict_marker(group));
-        self.files.mark_conflict(group).map_err(|why| format!("that file cannot be created ({why})"))
+        let files = self.files.clone();
+        let marked = self.writer.run(move || files.mark_conflict(group)).await;
+        marked.map_err(|why| format!("that file cannot be created ({why})"))
     }
 
     /// Makes the replica take the state of `source`. Unless it `is_forced`, its own is preserved first.
@@ -109,7 +111,7 @@ impl GroupAdmin {
         let command = format!("adopt {}", source.0);
         if let Err(why) = self.request(&command, || Ok(())).await {
             // Nothing is replaced. If the file stays, its alarm names it.
-            let _ = backup.map(fs::remove_file);
+            let _ = self.writer.run(move || backup.map(fs::remove_file)).await;
             self.list_preserved();
             return Err(why);
         }

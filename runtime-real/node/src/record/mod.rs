@@ -16,6 +16,7 @@ pub use watched::WatchedRecorder;
 pub(crate) use watched::delay_crashes;
 
 use crate::exit_error::ExitError;
+use crate::file_writer::FileWriter;
 use crate::size;
 use clap::Args;
 use recordings::RecordingDirectory;
@@ -74,15 +75,17 @@ impl RecordOptions {
     ///
     /// # Errors
     /// The directory cannot be used.
-    pub fn begin(&self, node: NodeId) -> Result<Option<Tape>, ExitError> {
-        let tape = |directory| RecordingDirectory::open(directory, node, self.limit).and_then(Tape::begin);
-        match self.directory.as_deref().map(tape) {
+    pub async fn begin(&self, node: NodeId, files: &FileWriter) -> Result<Option<Tape>, ExitError> {
+        let Some(directory) = self.directory.clone() else { return Ok(None) };
+        let limit = self.limit;
+        match files.run(move || RecordingDirectory::open(&directory, node, limit).and_then(Tape::begin)).await
+        {
             // The replica restarted itself, so there is no operator who could name another directory.
-            Some(Err(why)) if renew::is_again() => {
+            Err(why) if renew::is_again() => {
                 warn!("the replica runs without a recording: {why}");
                 Ok(None)
             }
-            tape => tape.transpose(),
+            tape => tape.map(Some),
         }
     }
 

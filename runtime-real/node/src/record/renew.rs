@@ -3,6 +3,7 @@
 use super::RecordOptions;
 use super::recordings::RecordingDirectory;
 use crate::exit_error::ExitError;
+use crate::file_writer::FileWriter;
 use seedfast_boundary::{Duration, NodeId};
 use seedfast_runtime::recording::RecordingEnd;
 use seedfast_runtime::runtime::Runtime;
@@ -34,7 +35,13 @@ pub(super) fn is_again() -> bool {
 impl RecordOptions {
     /// Completes once `may_restart` has held for a while, and there is space for the next recording. It never completes
     /// if the options do not ask for restarts.
-    pub async fn renewal(self, node: NodeId, clock: RealRuntime, may_restart: impl Fn() -> bool) {
+    pub async fn renewal(
+        self,
+        node: NodeId,
+        clock: RealRuntime,
+        files: FileWriter,
+        may_restart: impl Fn() -> bool,
+    ) {
         let (Some(seldom), Some(directory)) = (self.restart, &self.directory) else {
             return pending().await;
         };
@@ -51,10 +58,11 @@ impl RecordOptions {
             if now < *well.get_or_insert(now) + part.times(u64::from(node.0) + 1) {
                 continue;
             }
-            match RecordingDirectory::open(directory, node, self.limit)
-                .and_then(|recordings| recordings.check_writable())
-            {
-                Ok(()) => return,
+            let directory = directory.clone();
+            let probe = move || RecordingDirectory::open(&directory, node, self.limit)?.check_writable();
+            match files.run(probe).await {
+                Ok(()) if may_restart() => return,
+                Ok(()) => well = None,
                 Err(why) => {
                     if !warned {
                         warn!("the replica continues without a recording: {why}");
