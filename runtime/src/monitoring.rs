@@ -25,9 +25,9 @@ pub trait MonitoringRoutes {
 /// Replies to one request and closes the stream.
 pub async fn serve_monitoring(routes: &dyn MonitoringRoutes, mut stream: impl Stream) {
     let mut request = Vec::new();
-    let end = loop {
-        if let Some(end) = request.windows(4).position(|window| window == b"\r\n\r\n") {
-            break Some(end);
+    let head = loop {
+        if let Some(head) = complete_head(&request) {
+            break Some(head);
         }
         if request.len() >= LONGEST {
             break None;
@@ -39,8 +39,9 @@ pub async fn serve_monitoring(routes: &dyn MonitoringRoutes, mut stream: impl St
             Ok(_) => {}
         }
     };
-    let reply = match end {
-        Some(end) => answer(&request[..end], routes),
+    let reply = match head {
+        // Field values may have any bytes beyond ASCII (RFC 9112, section 2.2), and none is used here.
+        Some(head) => answer(&String::from_utf8_lossy(head), routes),
         None => {
             HttpResponse::plain("431 Request Header Fields Too Large", "the request is longer than 8 KiB")
         }
@@ -67,6 +68,26 @@ pub async fn serve_monitoring(routes: &dyn MonitoringRoutes, mut stream: impl St
     while rest.len() < LONGEST && matches!(read(&mut stream, &mut rest, LONGEST).await, Ok(1..)) {}
 }
 
+/// Returns the request line and the field lines, once the empty line after them has arrived. Empty lines before them are
+/// ignored, and a line may end with a bare LF (RFC 9112, section 2.2).
+fn complete_head(request: &[u8]) -> Option<&[u8]> {
+    let head = &request[request.iter().position(|byte| !b"\r\n".contains(byte))?..];
+    let end =
+        (0..head.len()).find(|at| matches!(head[*at..], [b'\n', b'\n', ..] | [b'\n', b'\r', b'\n', ..]))?;
+    Some(&head[..=end])
+}
+
+/// Returns the path of a target, which a proxy sends in absolute form (RFC 9112, section 3.2.2).
+fn path_of(target: &str) -> &str {
+    let target = target.split('?').next().unwrap_or_default();
+    match target.split_once("://") {
+        Some((scheme, rest)) if ["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) => {
+            rest.find('/').map_or("/", |start| &rest[start..])
+        }
+        _ => target,
+    }
+}
+
 struct HttpResponse {
     status: &'static str,
     kind: &'static str,
@@ -89,10 +110,9 @@ impl HttpResponse {
     }
 }
 
-fn answer(head: &[u8], routes: &dyn MonitoringRoutes) -> HttpResponse {
+fn answer(head: &str, routes: &dyn MonitoringRoutes) -> HttpResponse {
     let malformed = || HttpResponse::plain("400 Bad Request", "that is no HTTP/1.1 request");
-    let Ok(head) = core::str::from_utf8(head) else { return malformed() };
-    let mut lines = head.split("\r\n");
+    let mut lines = head.lines();
     let mut line = lines.next().unwrap_or_default().split(' ');
     let (Some(method), Some(target), Some(version), None) =
         (line.next(), line.next(), line.next(), line.next())
@@ -108,17 +128,17 @@ fn answer(head: &[u8], routes: &dyn MonitoringRoutes) -> HttpResponse {
         }
         hosts += usize::from(name.eq_ignore_ascii_case("host"));
     }
-    match version {
-        "HTTP/1.1" if hosts == 1 => {}
-        "HTTP/1.0" if hosts <= 1 => {}
-        "HTTP/1.0" | "HTTP/1.1" => return malformed(),
+    // RFC 9110, section 2.5: a higher minor version is treated as the highest known one.
+    match version.strip_prefix("HTTP/1.").map(str::as_bytes) {
+        Some(b"0") if hosts == 0 => {}
+        Some([b'0'..=b'9']) if hosts == 1 => {}
+        Some([b'0'..=b'9']) => return malformed(),
         _ => return HttpResponse::plain("505 HTTP Version Not Supported", "only HTTP/1.1 is supported"),
     }
     if !["GET", "HEAD"].contains(&method) {
         return HttpResponse::plain("405 Method Not Allowed", "only GET and HEAD are answered here");
     }
-    let path = target.split('?').next().unwrap_or_default();
-    let reply = match path {
+    let reply = match path_of(target) {
         "/live" | "/livez" => HttpResponse::plain("200 OK", "live"),
         "/ready" | "/readyz" => HttpResponse::of_probe(routes.check_ready(), "ready"),
         "/stoppable" => HttpResponse::of_probe(routes.check_stoppable(), "stoppable"),

@@ -7,11 +7,11 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 
 /// Returns the response, and whether the server has closed the connection.
-fn ask(service: &RespService, request: &str, chunk: usize) -> (String, bool) {
+fn ask(service: &RespService, request: impl AsRef<[u8]>, chunk: usize) -> (String, bool) {
     let wire = Memory::new();
     wire.0.borrow_mut().chunk = chunk;
     let mut task = pin!(http::serve(service.clone(), wire.clone()));
-    wire.push(request.as_bytes());
+    wire.push(request.as_ref());
     let mut cx = Context::from_waker(Waker::noop());
     let mut over = task.as_mut().poll(&mut cx).is_ready();
     if !over {
@@ -54,6 +54,23 @@ fn live_and_ready_report_the_state() {
 }
 
 #[test]
+fn every_form_of_a_request_in_rfc_9112_is_accepted() {
+    let service = service(Limits::DEFAULT);
+    for request in [
+        "GET http://a/live HTTP/1.1\r\nHost: b\r\n\r\n",
+        "GET HTTPS://[::1]:9100/live?to=http://b/ready HTTP/1.1\r\nHost:\r\n\r\n",
+        "\r\n\r\nGET /live HTTP/1.1\r\nHost: a\r\n\r\n",
+        "GET /live HTTP/1.0\n\n",
+        "GET /live HTTP/1.1\nHost: a\n\r\n",
+        "GET /live HTTP/1.2\r\nHost: a\r\n\r\n",
+    ] {
+        check(&service, request, "200 OK", "live\n");
+    }
+    assert!(ask(&service, b"GET /live HTTP/1.0\r\nMonth: M\xe4rz\r\n\r\n", 1).0.starts_with("HTTP/1.1 200"));
+    assert!(ask(&service, "GET http://a?/live HTTP/1.0\r\n\r\n", 1).0.starts_with("HTTP/1.1 404"));
+}
+
+#[test]
 fn other_requests_are_refused() {
     let service = service(Limits::DEFAULT);
     let other = "there are /live, /ready, /stoppable and /metrics\n";
@@ -70,7 +87,8 @@ fn other_requests_are_refused() {
         "GET /live HTTP/1.1\r\nHost: a\r\nnonsense\r\n\r\n",
         "GET  /live HTTP/1.1\r\nHost: a\r\n\r\n",
         "GET /live\r\n\r\n",
-        "\r\n\r\n",
+        "\r\nnonsense\r\n\r\n",
+        "GET http://a/live HTTP/1.1\r\n\r\n",
     ] {
         check(&service, request, "400 Bad Request", bad);
     }
