@@ -128,6 +128,14 @@ pub(crate) fn create(directory: &Path, builder: &fs::DirBuilder) -> io::Result<b
     fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all().map(|()| true)
 }
 
+/// Whether a directory has no entry but the `lost+found` that `mkfs` creates at the root of a file system.
+pub fn is_empty(directory: &Path) -> io::Result<bool> {
+    let is_from_mkfs = |entry: fs::DirEntry| {
+        entry.file_name() == "lost+found" && entry.file_type().is_ok_and(|kind| kind.is_dir())
+    };
+    Ok(fs::read_dir(directory)?.all(|entry| entry.is_ok_and(is_from_mkfs)))
+}
+
 /// Fills a directory that is empty or unfinished. If two processes do this at the same time, the one that has the lock
 /// continues, and the other one fails without changing any file.
 fn fill(
@@ -145,7 +153,7 @@ fn fill(
         )),
         fs::TryLockError::Error(why) => refused(why),
     })?;
-    let is_empty = fs::read_dir(directory).map_err(refused)?.next().is_none();
+    let is_empty = is_empty(directory).map_err(refused)?;
     if directory.join(FILE).exists() {
         return Err(ExitError::usage(format!(
             "{at} is already a data directory, and formatting it again would destroy the replica's promises and \

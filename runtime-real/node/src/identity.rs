@@ -1,8 +1,7 @@
 //! `DIR/identity`: the owner of a data directory, as text. It has a title, `format: VERSION`, the fields of its server
 //! as `NAME: VALUE`, and the XXH3-64 of all that as `checksum`.
 
-use crate::directory::journal;
-use crate::directory::private_file;
+use crate::directory::{is_empty, journal, private_file};
 use crate::exit_error::ExitError;
 use seedfast_boundary::checksum::xxh3_64;
 use std::fs::{self, File};
@@ -117,25 +116,21 @@ pub fn read<T>(
 fn absent(directory: &Path, advice: &MissingIdentityAdvice<'_>) -> ExitError {
     let MissingIdentityAdvice { create, creators, lost } = advice;
     let at = directory.display();
-    ExitError::usage(match fs::read_dir(directory) {
+    ExitError::usage(match is_empty(directory) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => {
             format!("{at} does not exist: {create}")
         }
         Err(why) => format!("{at} cannot be read: {why}"),
-        Ok(mut entries) => match entries.next() {
-            None => format!("{at} is empty: {create}"),
-            Some(_) if directory.join(UNFINISHED).exists() => {
-                format!("{at} is incomplete, because {creators} was interrupted: run that command again")
-            }
-            Some(_) if journal(directory).exists() => {
-                format!("{at} has a journal and no file `{FILE}`: put the file back; if it is lost, {lost}")
-            }
-            Some(_) if directory.join("node-0").join(FILE).exists() => {
-                format!(
-                    "{at} has the data directories of a whole cluster: name one of them, such as {at}/node-0"
-                )
-            }
-            Some(_) => format!("{at} is not a data directory: it has no file `{FILE}`"),
-        },
+        Ok(true) => format!("{at} is empty: {create}"),
+        Ok(false) if directory.join(UNFINISHED).exists() => {
+            format!("{at} is incomplete, because {creators} was interrupted: run that command again")
+        }
+        Ok(false) if journal(directory).exists() => {
+            format!("{at} has a journal and no file `{FILE}`: put the file back; if it is lost, {lost}")
+        }
+        Ok(false) if directory.join("node-0").join(FILE).exists() => {
+            format!("{at} has the data directories of a whole cluster: name one of them, such as {at}/node-0")
+        }
+        Ok(false) => format!("{at} is not a data directory: it has no file `{FILE}`"),
     })
 }

@@ -15,6 +15,7 @@ pub use tape::Tape;
 pub use watched::WatchedRecorder;
 pub(crate) use watched::delay_crashes;
 
+use crate::directory::is_empty;
 use crate::exit_error::ExitError;
 use crate::file_writer::FileWriter;
 use crate::size;
@@ -66,9 +67,7 @@ impl RecordOptions {
 
     /// Returns the directory, if it already has files.
     pub fn used_directory(&self) -> Option<&PathBuf> {
-        self.directory
-            .as_ref()
-            .filter(|directory| directory.read_dir().is_ok_and(|mut files| files.next().is_some()))
+        self.directory.as_ref().filter(|directory| is_empty(directory).is_ok_and(|is_empty| !is_empty))
     }
 
     /// Begins the next recording of `node`, if the options ask for one.
