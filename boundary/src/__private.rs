@@ -57,6 +57,8 @@ pub enum HostNote {
     Record { bytes: u64, limit: u64 },
     /// The same for checkpoints.
     Checkpoint { bytes: u64, limit: u64 },
+    /// Whether a log refuses records until a checkpoint frees its space. Only changes are noted.
+    LogFull(bool),
     /// The protocol has decided on these members. A later decision has a higher version.
     Members { version: u64, members: PeerSet },
 }

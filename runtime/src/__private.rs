@@ -11,6 +11,7 @@ use crate::runtime::clients::{Clients, Connection, Limits};
 use crate::runtime::drive::Stop;
 pub use crate::transport::journals::supersedes;
 pub use crate::transport::mesh::directory::{MeshControl, PeerDirectory, open_without_registry};
+pub use crate::transport::mesh::failure::{DialFailure, last_dial};
 pub use crate::transport::mesh::{check_announcements, queue_overflows, report_queues};
 
 /// Returns the limits under which the resident memory for clients stays within `limits.total`. The rest is for what is

@@ -25,6 +25,7 @@ use seedfast_core::transport::MeshView;
 use seedfast_core::{Duration, PeerSet};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
+use seedfast_node::__private::diagnostics::{NodeDiagnostics, UnreachablePeer};
 use seedfast_node::__private::directory::log_write_strategy;
 use seedfast_node::__private::file_writer::FileWriter;
 use seedfast_node::__private::listeners::transport_counters;
@@ -49,6 +50,7 @@ pub(crate) struct Monitor {
     pub(crate) runtime: RealRuntime,
     pub(crate) replicas: Vec<SharedReplica>,
     pub(crate) mesh: MeshView<SecureRuntime>,
+    pub(crate) diagnostics: NodeDiagnostics,
     pub(crate) means: WriteStrategy,
     pub(crate) identity: DirectoryIdentity,
     pub(crate) roster: Roster,
@@ -83,7 +85,10 @@ impl Monitor {
             monitor.replicas.iter().try_for_each(|replica| replica.check_lag(monitor.runtime.now()))
         });
         let monitor = self.clone();
-        service.set_spare_check(move || monitor.replicas.iter().try_for_each(SharedReplica::check_peers));
+        service.set_spare_check(move || {
+            monitor.diagnostics.check_restart()?;
+            monitor.replicas.iter().try_for_each(SharedReplica::check_peers)
+        });
         let monitor = self.clone();
         service.add_operation(
             "JSON",
@@ -134,7 +139,17 @@ impl Monitor {
         let _ = writeln!(text, "journal: {}, {means}", size::print(identity.journal_bytes()));
         let _ = writeln!(text, "peers connected: {}", mesh.connected_peers().len());
         let _ = writeln!(text, "peers heard: {}", mesh.connected_peers().len()); // The name in 0.1.0.
+        text.extend(self.warnings().iter().map(|warning| format!("warning: {warning}\n")));
         self.each_group(text, ' ', |shared, status, text| self.group_status(shared, status, text));
+    }
+
+    /// Returns what is wrong with the ports, the certificates and the connections that all groups share.
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.diagnostics.warnings();
+        for UnreachablePeer { node, explanation, .. } in self.diagnostics.unreachable_peers() {
+            warnings.push(format!("cannot connect to replica {}: {explanation}", node.0));
+        }
+        warnings
     }
 
     fn group_status(&self, shared: &SharedReplica, status: ReplicaStatus, text: &mut String) {
@@ -286,6 +301,8 @@ impl Monitor {
                 replicas.iter().for_each(SharedReplica::publish_addresses);
             }
             self.log_refusal(&mut refused);
+            let members = replicas.iter().filter_map(SharedReplica::members);
+            self.diagnostics.update(members.flat_map(|members| members.all().iter()).collect());
             let counts = mesh.counts();
             if counts.oversized > oversized
                 && let Some((length, limit)) = counts.last_oversized

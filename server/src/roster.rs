@@ -98,6 +98,8 @@ pub(crate) struct StatusDocument {
     pub(crate) flags: Option<Vec<String>>,
     #[serde(default)]
     pub(crate) unfinished: Vec<UnfinishedChange>,
+    #[serde(default)]
+    pub(crate) warnings: Vec<String>,
 }
 
 impl StatusDocument {

@@ -221,6 +221,7 @@ async fn node(
         runtime: runtime.clone(),
         replicas,
         mesh: endpoint.watch(),
+        diagnostics: assembly.diagnostics(me, &endpoint),
         means,
         identity: identity.clone(),
         roster: roster.clone(),

@@ -31,6 +31,9 @@ pub(super) struct LogBacklog<R> {
     /// The lengths of the largest record and checkpoint that the host has not been notified of.
     largest_record: Option<u64>,
     largest_checkpoint: Option<u64>,
+    /// Whether a record was refused for lack of space, and no checkpoint has freed any since.
+    lacks_space: bool,
+    is_noted_as_full: bool,
 }
 
 pub(super) struct BacklogWrite {
@@ -81,6 +84,8 @@ impl<R> LogBacklog<R> {
             bytes_until_measurement: None,
             largest_record: None,
             largest_checkpoint: None,
+            lacks_space: false,
+            is_noted_as_full: false,
         }
     }
 
@@ -114,6 +119,11 @@ impl<R> LogBacklog<R> {
         if let Some(bytes) = self.largest_checkpoint.take() {
             note(out, HostNote::Checkpoint { bytes, limit: self.limits().checkpoint as u64 });
         }
+        // A checkpoint in parts is about to free space.
+        let is_full = self.lacks_space && self.draft.is_none();
+        if std::mem::replace(&mut self.is_noted_as_full, is_full) != is_full {
+            note(out, HostNote::LogFull(is_full));
+        }
     }
 
     pub(super) fn push_record(&mut self, number: u64, record: R, bytes: &[u8]) -> Result<(), LogError> {
@@ -132,7 +142,10 @@ impl<R> LogBacklog<R> {
             write.last = Some(number);
             self.free = free;
         } else {
-            let free = free_after(&self.layout, self.free, length).ok_or(LogError::Full)?;
+            let Some(free) = free_after(&self.layout, self.free, length) else {
+                self.lacks_space = true;
+                return Err(LogError::Full);
+            };
             let mut batch = Vec::with_capacity(length);
             batch.block(bytes);
             self.push_write(WriteContent::Batch(batch), Some(number));
@@ -157,6 +170,7 @@ impl<R> LogBacklog<R> {
             free_before,
         });
         self.free = self.free_after_checkpoint(free_before);
+        self.lacks_space = false;
         self.pending_checkpoint = Some(number);
         self.records_since_checkpoint = 0;
         Ok(())
@@ -221,6 +235,7 @@ impl<R> LogBacklog<R> {
         self.measure_checkpoint(draft.length).expect("every part was checked");
         self.push_write(WriteContent::LastParts(draft.unwritten.into()), Some(number));
         self.free += draft.freed;
+        self.lacks_space = false;
         self.pending_checkpoint = Some(number);
     }
 

@@ -27,6 +27,7 @@ pub(super) struct TurnFigures {
     pub(super) device: DeviceFigures,
     /// It is known once a `TypedLog` has reported it.
     pub(super) checkpoint: Option<CheckpointSize>,
+    pub(super) is_log_full: bool,
 }
 
 #[derive(Default)]
@@ -106,10 +107,23 @@ impl TurnFigures {
         metrics.gauge("seedfast_incarnation", "Number of starts on this data directory.", self.incarnation);
         metrics.gauge("seedfast_longest_turn_seconds", "The longest recent burst of turns.", longest);
         metrics.gauge("seedfast_device_bytes", "Size of the device.", device.size);
+        metrics.gauge("seedfast_device_full", "Whether records or checkpoints do not fit.", self.is_full());
         if let Some(CheckpointSize { bytes, limit }) = self.checkpoint {
             metrics.gauge("seedfast_checkpoint_bytes", "Size of the last checkpoint.", bytes);
             metrics.gauge("seedfast_checkpoint_bytes_limit", "Size up to which a checkpoint fits.", limit);
         }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.is_log_full || self.checkpoint.is_some_and(|size| size.bytes > size.limit)
+    }
+
+    pub(super) fn full_warning(&self) -> Option<String> {
+        let consequence =
+            if self.is_log_full { "the log refuses records" } else { "no checkpoint can free the log" };
+        self.is_full().then(|| {
+            format!("the device is full, so {consequence}: stop one node at a time, and enlarge its device with `grow`")
+        })
     }
 
     /// Returns the share of its limit that the checkpoint takes, in percent.

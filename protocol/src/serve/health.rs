@@ -7,6 +7,7 @@ use crate::recording::RecordingTap;
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_node::__private::assembly::ServedClients;
+use seedfast_node::__private::diagnostics::{DiagnosticGauge, NodeDiagnostics};
 use seedfast_node::__private::security::SecureRuntime;
 use seedfast_runtime::__private::{Connections, MonitoringRoutes, queue_overflows, transport_counters};
 use seedfast_runtime::runtime::Runtime;
@@ -42,6 +43,9 @@ pub struct NodeStatus {
     pub members_version: u64,
     /// The nodes to which it is connected in both directions.
     pub connected: PeerSet,
+    /// Why it cannot connect to a member, by the id of that member.
+    #[serde(default)]
+    pub connection_failures: BTreeMap<u8, String>,
     /// Whether administrative requests need a password of their own.
     pub has_admin_password: bool,
     /// The first 4 KiB of the protocol's `describe_state`.
@@ -72,6 +76,7 @@ pub(super) struct ServerHealth {
     pub(super) runtime: RealRuntime,
     pub(super) hosted: Rc<RefCell<HostedProcess>>,
     pub(super) mesh: MeshView<SecureRuntime>,
+    diagnostics: NodeDiagnostics,
     connections: Connections,
     /// It returns `None` without `--record`.
     is_recording: Box<dyn Fn() -> Option<bool>>,
@@ -86,6 +91,7 @@ impl ServerHealth {
         node: NodeId,
         process: &SharedProcess,
         mesh: MeshView<SecureRuntime>,
+        diagnostics: NodeDiagnostics,
         connections: &Connections,
         tap: &RecordingTap,
         has_admin_password: bool,
@@ -95,6 +101,7 @@ impl ServerHealth {
             runtime: process.clock.clone(),
             hosted: process.hosted.clone(),
             mesh,
+            diagnostics,
             connections: connections.clone(),
             is_recording: Box::new(tap.is_active()),
             is_stopping: Cell::new(false),
@@ -117,6 +124,10 @@ impl ServerHealth {
         self.members().0.without(self.node).and_not(self.connected_peers())
     }
 
+    pub(super) fn update_diagnostics(&self) {
+        self.diagnostics.update(self.members().0);
+    }
+
     /// Calls a method of the protocol that only reads. Its panic does not end the node: one scrape would end them all.
     fn ask<T>(
         &self,
@@ -135,7 +146,7 @@ impl ServerHealth {
         });
     }
 
-    fn readiness(&self) -> Result<(), String> {
+    fn host_readiness(&self) -> Result<(), String> {
         let (hosted, now) = (self.hosted.borrow(), self.runtime.now().monotonic);
         if self.is_stopping.get() {
             return Err("this node is stopping".into());
@@ -150,6 +161,12 @@ impl ServerHealth {
         if !self.hosted.borrow().members.0.contains(self.node) {
             return Err("this node has not caught up with the decision that added it".into());
         }
+        Ok(())
+    }
+
+    fn readiness(&self) -> Result<(), String> {
+        self.host_readiness()?;
+        let now = self.runtime.now().monotonic;
         self.ask("check_readiness", |process| process.check_readiness(now))?.map_err(shortened)
     }
 
@@ -187,6 +204,10 @@ impl ServerHealth {
                 )
                 .label("peer", member.0);
         }
+        for DiagnosticGauge { name, help, labels, value } in self.diagnostics.gauges() {
+            let sample = metrics.gauge(&format!("seedfast_{name}"), help, value);
+            labels.iter().for_each(|(name, value)| _ = sample.label(name, value));
+        }
         metrics
     }
 
@@ -196,7 +217,10 @@ impl ServerHealth {
         let state = self.ask("describe_state", |process| process.describe_state()).ok().flatten();
         let metrics = self.metrics().values().filter(|(_, value)| value.is_finite()).collect();
         let mut warnings: Vec<String> = self.mistakes.borrow().values().cloned().collect();
+        warnings.extend(self.hosted.borrow().figures.full_warning());
         warnings.extend(self.hosted.borrow().figures.checkpoint_warning());
+        warnings.extend(self.diagnostics.warnings());
+        let unreachable = self.diagnostics.unreachable_peers().into_iter();
         if (self.is_recording)() == Some(false) {
             warnings.push("the recording has ended: restart the node to begin the next one".into());
         }
@@ -208,6 +232,7 @@ impl ServerHealth {
             members,
             members_version,
             connected: self.connected_peers(),
+            connection_failures: unreachable.map(|peer| (peer.node.0, peer.explanation)).collect(),
             has_admin_password: self.has_admin_password,
             state: state.map(shortened),
             warnings,
@@ -230,7 +255,13 @@ impl MonitoringRoutes for ServerHealth {
 
     /// The protocol's quorums are unknown here, so no other member may be missing.
     fn check_stoppable(&self) -> Result<(), String> {
-        self.check_ready()?;
+        // A protocol may be unready because its device is full, and only a restart with `grow` ends that.
+        if self.hosted.borrow().figures.is_full() {
+            self.host_readiness()?;
+        } else {
+            self.check_ready()?;
+        }
+        self.diagnostics.check_restart()?;
         match self.disconnected_members().iter().next() {
             Some(NodeId(member)) => Err(format!("node {member} is not connected")),
             None => Ok(()),

@@ -17,8 +17,6 @@ use tracing::{info, warn};
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Minimum interval between two warnings of one kind. A protocol usually retransmits what was dropped.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// The time after its start within which a node normally has reached a peer.
-const FIRST_CONNECTION: Duration = Duration::from_secs(3);
 
 /// The warnings about one counter.
 #[derive(Default)]
@@ -42,6 +40,8 @@ struct LossWarnings {
     overflows: CounterWarning,
     undecodable: CounterWarning,
     no_space: CounterWarning,
+    was_full: bool,
+    next_full: Instant,
 }
 
 impl LossWarnings {
@@ -61,6 +61,12 @@ impl LossWarnings {
         self.no_space.update(figures.device.without_space, now, || {
             "the file system is full, so nothing becomes durable: free some space".to_owned()
         });
+        self.was_full &= figures.is_full();
+        if let Some(warning) = figures.full_warning().filter(|_| !self.was_full && now >= self.next_full) {
+            self.was_full = true;
+            self.next_full = now + WARNING_INTERVAL;
+            warn!("{warning}");
+        }
     }
 }
 
@@ -77,7 +83,6 @@ pub(super) async fn run(
     let mut refusals = LoggedRefusals::default();
     let mut warnings = LossWarnings::default();
     let mut reached = PeerSet::EMPTY;
-    let mut first_connection_due = Some(runtime.now().monotonic + FIRST_CONNECTION);
     while mesh.reformatted().is_none() {
         let (now, counts) = (runtime.now().monotonic, mesh.counts());
         clients.expire(now);
@@ -105,13 +110,7 @@ pub(super) async fn run(
         for NodeId(peer) in before.iter().filter(|peer| !reached.contains(*peer)) {
             info!(peer, "lost the connection to a peer");
         }
-        // A peer that refuses the credentials closes the connection without a reason.
-        let is_due = first_connection_due.take_if(|due| now >= *due).is_some();
-        if is_due && reached.is_empty() && !health.disconnected_members().is_empty() {
-            warn!(
-                "no other member is connected: check that they run, and that all nodes have the same --peer-secret-file or --peer-ca"
-            );
-        }
+        health.update_diagnostics();
         runtime.sleep(now + CHECK_INTERVAL).await;
     }
     stop.ask();

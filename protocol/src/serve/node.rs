@@ -133,6 +133,7 @@ impl ServedNode {
             node,
             &process,
             endpoint.watch(),
+            server.diagnostics(me, &endpoint),
             &front_end.connections,
             &tap,
             has_admin_password,

@@ -136,6 +136,7 @@ impl HostedProcess {
                 self.store_types();
             }
             HostNote::Checkpoint { bytes, limit } => self.note_checkpoint(CheckpointSize { bytes, limit }),
+            HostNote::LogFull(is_full) => self.figures.is_log_full = is_full,
             HostNote::Members { version, members } if version > self.members.1 => {
                 self.members = (members, version);
                 self.roster.set_members(version, members);

@@ -236,7 +236,10 @@ impl NodeOverview<'_> {
         let Some(report) = self.report else { return lines };
         lines.extend(report.state.iter().map(|state| format!("  state: {state}")));
         let missing = members.without(self.node).and_not(report.connected);
-        lines.extend(missing.iter().map(|NodeId(peer)| format!("  not connected to node {peer}")));
+        lines.extend(missing.iter().map(|NodeId(peer)| match report.connection_failures.get(&peer) {
+            Some(why) => format!("  not connected to node {peer}: {why}"),
+            None => format!("  not connected to node {peer}"),
+        }));
         lines.extend(report.warnings.iter().map(|warning| format!("  warning: {warning}")));
         lines
     }

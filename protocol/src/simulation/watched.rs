@@ -67,7 +67,7 @@ impl WatchedProcess {
                 }
                 self.nodes.report_members(self.node, version, members);
             }
-            HostNote::LogOpened(_) | HostNote::LogRecovered => {}
+            HostNote::LogOpened(_) | HostNote::LogRecovered | HostNote::LogFull(_) => {}
         }
     }
 }

@@ -15,6 +15,8 @@ pub(crate) enum Order {
     Ignore(String),
     Halt,
     Panic,
+    /// Appends records until the log is full.
+    Fill,
 }
 
 #[derive(Default)]
@@ -76,6 +78,7 @@ impl TypedService for Beacon {
                 let _ =
                     self.log.checkpoint(&"x".repeat(self.log.limits().unwrap().checkpoint * percent / 100));
             }
+            Order::Fill => while self.log.append("x".repeat(1000)).is_ok() {},
             Order::Members(version, members) => cx.set_members(version, members),
             Order::Break => self.is_broken = true,
             Order::Ignore(_) => {}

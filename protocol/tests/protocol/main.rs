@@ -11,6 +11,8 @@ mod commands;
 mod connections;
 #[cfg(feature = "serve")]
 mod embedding;
+#[cfg(feature = "serve")]
+mod incidents;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod libraries;
 #[cfg(feature = "serve")]

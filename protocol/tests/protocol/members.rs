@@ -120,7 +120,7 @@ fn clients_are_served_after_every_founder_was_replaced() {
     for spare in spares {
         spare.prints("the members are [3, 4, 5]");
         signal(&spare.process, "TERM").unwrap();
-        assert!(!spare.ends(0, "").contains("refused"));
+        assert!(!spare.ends(0, "").contains("was refused"));
     }
     if cfg!(feature = "recordings") {
         club.expect("replay recordings", 0, "SAME");

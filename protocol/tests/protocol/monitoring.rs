@@ -11,7 +11,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::{fs, thread};
 
-const METRICS: &str = "--metrics 127.0.0.1:0";
+pub(crate) const METRICS: &str = "--metrics 127.0.0.1:0";
 
 fn exchange(address: &str, request: &str) -> String {
     let (mut stream, mut reply) = (TcpStream::connect(address).unwrap(), String::new());
@@ -26,17 +26,17 @@ pub(crate) fn get(address: &str, path: &str) -> String {
 }
 
 #[track_caller]
-fn wait_until_has(address: &str, path: &str, part: &str) {
+pub(crate) fn wait_until_has(address: &str, path: &str, part: &str) {
     wait_for(part, || get(address, path).contains(part).then_some(()));
 }
 
-fn metric(address: &str, name: &str) -> f64 {
+pub(crate) fn metric(address: &str, name: &str) -> f64 {
     let text = get(address, "/metrics");
     text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok()).expect(name)
 }
 
 /// Returns a node's address for monitoring, once it is ready.
-fn when_ready(node: &Running) -> String {
+pub(crate) fn when_ready(node: &Running) -> String {
     let address = node.prints("metrics=\"").split('"').next().unwrap().to_owned();
     wait_until_has(&address, "/readyz", "200 ready");
     address
@@ -48,7 +48,7 @@ pub(crate) fn client(site: &Site) -> Client<Beacon> {
 }
 
 #[track_caller]
-fn status(site: &Site, flags: &str, code: i32, part: &str) -> String {
+pub(crate) fn status(site: &Site, flags: &str, code: i32, part: &str) -> String {
     site.start_build("beacon", &format!("status --timeout 60s {flags}")).ends(code, part)
 }
 

@@ -4,6 +4,7 @@
 
 use crate::backend::BackendOptions;
 use crate::cluster::{ClusterMember, HostPort};
+use crate::diagnostics::{BoundPort, NodeDiagnostics};
 use crate::exit_error::ExitError;
 use crate::file_writer::FileWriter;
 use crate::listeners::{self, RESERVED, Visit, accept_all};
@@ -91,7 +92,7 @@ pub struct ServerAssembly {
     pub files: FileWriter,
     flags: ServerFlags,
     owner: ProcessOwner,
-    client_addresses: Vec<String>,
+    client_ports: Vec<BoundPort>,
     accepting: Vec<RealTask>,
     monitoring: Option<SecureListener>,
     next: Rc<Cell<AfterRun>>,
@@ -114,14 +115,14 @@ pub fn run<F: Future<Output = Result<(), ExitError>>>(
         let (credentials, rdma) = (flags.security.watch()?, flags.rdma.available()?);
         let secure = SecureRuntime { real, credentials, rdma, observations: None };
         let next = Rc::new(Cell::new(AfterRun::Nothing));
-        let (stop, client_addresses, accepting, monitoring) = Default::default();
+        let (stop, client_ports, accepting, monitoring) = Default::default();
         let server = ServerAssembly {
             secure,
             stop,
             files: FileWriter::start(),
             flags,
             owner,
-            client_addresses,
+            client_ports,
             accepting,
             monitoring,
             next: next.clone(),
@@ -135,7 +136,7 @@ impl ServerAssembly {
     /// Opens a port for clients, before [`open_ports`](Self::open_ports). `whom` names them in errors.
     pub async fn listen(&mut self, whom: &str, address: &HostPort) -> Result<SecureListener, ExitError> {
         let listener = listeners::listen(&self.secure, Audience::Clients, whom, address).await?;
-        self.client_addresses.push(listener.address());
+        self.client_ports.push(BoundPort { requested: address.clone(), bound: listener.address() });
         Ok(listener)
     }
 
@@ -160,10 +161,15 @@ impl ServerAssembly {
         let membership = Membership { cluster, me: me.node, members: members.iter().map(place).collect() };
         let mesh = listeners::open_mesh(secure, membership, identification, &own.to_string()).await?;
         flags.security.check(Audience::Peers, mesh.address())?;
-        self.client_addresses
-            .iter()
-            .try_for_each(|address| flags.security.check(Audience::Clients, address))?;
+        self.client_ports.iter().try_for_each(|port| flags.security.check(Audience::Clients, &port.bound))?;
         Ok(mesh)
+    }
+
+    /// Returns the diagnostics of the ports that are open.
+    pub fn diagnostics(&self, me: &ClusterMember, mesh: &Mesh<SecureRuntime>) -> NodeDiagnostics {
+        let requested = self.flags.listen_peers.as_ref().unwrap_or(&me.peers).clone();
+        let peer_port = BoundPort { requested, bound: mesh.address().to_owned() };
+        NodeDiagnostics::new(&self.secure, mesh.watch(), &me.peers.host, peer_port, self.client_ports.clone())
     }
 
     /// Serves each client of a port in its own task, until the shutdown.

@@ -257,6 +257,12 @@ pub trait Stream: 'static {
         self.abort();
     }
 
+    /// Returns how the stream's own handshake has failed, if the stream has ended during one.
+    #[doc(hidden)]
+    fn handshake_failure(&self) -> Option<crate::__private::DialFailure> {
+        None
+    }
+
     /// Returns the addresses of both ends, if the runtime has addresses.
     fn ends(&self) -> Option<Ends> {
         None

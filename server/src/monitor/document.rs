@@ -30,6 +30,7 @@ impl Monitor {
             groups: groups.collect::<Option<_>>().ok_or(STARTING)?,
             flags: Some(self.flags.clone()),
             unfinished: Vec::new(),
+            warnings: self.warnings(),
         };
         document.unfinished = unfinished::find(&document.progress());
         Ok(serde_json::to_string_pretty(&document).expect("all keys are strings"))

@@ -6,6 +6,7 @@ use crate::machine::of_store;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Replica, ReplicaStatus};
 use seedfast_kv::Store;
+use seedfast_node::__private::diagnostics::DiagnosticGauge;
 use std::fmt::Write;
 
 type GroupMetric = fn(&Replica<BoxedMachine>, &ReplicaStatus) -> u64;
@@ -69,6 +70,16 @@ impl Monitor {
             for (name, check) in ALARMS {
                 let is_raised = u8::from(check(replica).is_some());
                 let _ = writeln!(text, "seedfast_alarm{{name=\"{name}\"{group}}} {is_raised}");
+            }
+        }
+        for samples in self.diagnostics.gauges().chunk_by(|one, other| one.name == other.name) {
+            heading(text, samples[0].name, samples[0].help);
+            for DiagnosticGauge { name, labels, value, .. } in samples {
+                let labels: Vec<_> =
+                    labels.iter().map(|(name, value)| format!("{name}=\"{value}\"")).collect();
+                let labels =
+                    if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
+                let _ = writeln!(text, "seedfast_{name}{labels} {value}");
             }
         }
         let mut metric = |name: &str, help: &str, value: u64| {

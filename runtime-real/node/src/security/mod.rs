@@ -3,6 +3,7 @@
 //! `stream` puts TLS around a stream, and `runtime` around all streams of a runtime, so that neither the transport
 //! nor the connections of clients depend on it.
 
+mod expiry;
 mod flags;
 mod peer_transport;
 mod runtime;
@@ -14,6 +15,7 @@ mod tls;
 use crate::access::{LONGEST_PASSWORD, PasswordFile, check_tls_feature, read_bytes};
 use crate::exit_error::ExitError;
 use clap::Args;
+use expiry::CertificateDates;
 pub use peer_transport::RdmaUse;
 pub use runtime::{ObservationSink, SecureListener, SecureRuntime};
 use secret::SHORTEST_SECRET;
@@ -84,11 +86,14 @@ pub enum ClientRights {
 struct Secrets {
     #[cfg(feature = "tls")]
     tls: tls::TlsConfigs,
+    certificates: Vec<CertificateDates>,
     passwords: Option<PasswordFile>,
     admin_passwords: Option<PasswordFile>,
     peer_secrets: Option<PasswordFile>,
     /// For each address of a peer, the index of the first secret's spelling that the next connection proves.
     spelling_for: BTreeMap<String, usize>,
+    /// Why the present contents of the files were not loaded.
+    reload_failure: Option<String>,
 }
 
 impl Secrets {
@@ -127,7 +132,12 @@ impl SecurityOptions {
                 // The process of an application outlasts its nodes.
                 let Some(shared) = shared.upgrade().map(Credentials) else { return };
                 // Files that are still changing are not used: half of a password would be a valid one.
-                if std::mem::replace(&mut seen, options.contents()) != seen || seen == loaded {
+                if std::mem::replace(&mut seen, options.contents()) != seen {
+                    continue;
+                }
+                if seen == loaded {
+                    shared.current().reload_failure = None;
+                    refused.clear();
                     continue;
                 }
                 match options.load() {
@@ -140,6 +150,7 @@ impl SecurityOptions {
                     Err(why) if seen != refused => {
                         warn!("the previous certificates and passwords stay in use: {why}");
                         refused.clone_from(&seen);
+                        shared.current().reload_failure = Some(why);
                     }
                     _ => {}
                 }
@@ -189,13 +200,19 @@ impl SecurityOptions {
         let admin_passwords = self.admin_password_file.as_deref().map(PasswordFile::read).transpose()?;
         let read_secrets = |path| PasswordFile::read_secrets(path, SHORTEST_SECRET);
         let peer_secrets = self.peer_secret_file.as_deref().map(read_secrets).transpose()?;
+        #[cfg(feature = "tls")]
+        let (tls, certificates) = self.load_tls()?;
+        #[cfg(not(feature = "tls"))]
+        let certificates = Vec::new();
         Ok(Secrets {
             #[cfg(feature = "tls")]
-            tls: self.load_tls()?,
+            tls,
+            certificates,
             passwords,
             admin_passwords,
             peer_secrets,
             spelling_for: BTreeMap::new(),
+            reload_failure: None,
         })
     }
 
@@ -250,6 +267,16 @@ impl Credentials {
         Some((spellings[index].clone(), move || {
             _ = credentials.current().spelling_for.insert(address, index)
         }))
+    }
+
+    /// Returns why the files as they are now cannot be used, although their earlier contents still are.
+    pub(crate) fn reload_failure(&self) -> Option<String> {
+        self.current().reload_failure.clone()
+    }
+
+    /// Returns the dates of the certificates in use.
+    pub(crate) fn certificates(&self) -> Vec<CertificateDates> {
+        self.current().certificates.clone()
     }
 
     /// Whether clients need a password.

@@ -56,6 +56,11 @@ impl SecretHandshake {
         }
     }
 
+    /// Whether this end has connected and sent its proof. A listener refuses that by closing the connection.
+    pub(super) fn has_sent_proof(&self) -> bool {
+        matches!(self.awaited, AwaitedMessage::ListenerProof(_))
+    }
+
     /// Processes a message of the expected length. Returns the reply, and whether the other end has proven itself.
     pub(super) fn receive(&mut self, message: &[u8]) -> Result<(Vec<u8>, bool), WrongSecret> {
         let text =

@@ -4,6 +4,7 @@
 use super::secret::SecretHandshake;
 #[cfg(feature = "tls")]
 use super::tls::TlsState;
+use seedfast_runtime::__private::DialFailure;
 use seedfast_runtime::runtime::{Ends, Error, Stream};
 use seedfast_runtime_real::RealStream;
 use std::cell::Cell;
@@ -156,6 +157,14 @@ impl Stream for SecureStream {
 
     fn abort_for_memory(&mut self) {
         self.socket.abort_for_memory();
+    }
+
+    fn handshake_failure(&self) -> Option<DialFailure> {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &self.tls {
+            return tls.failure.clone().map(DialFailure::Tls);
+        }
+        self.unproven.as_ref()?.handshake.has_sent_proof().then_some(DialFailure::Secret)
     }
 
     fn ends(&self) -> Option<Ends> {

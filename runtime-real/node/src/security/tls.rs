@@ -1,10 +1,11 @@
 //! The certificates of a node, and TLS on one of its streams.
 
+use super::expiry::{CertificateDates, validity};
 use super::stream::failed;
 use super::{Audience, SecurityOptions};
 use crate::access::{client_of, provider, read_authorities, read_certificates, read_key, trusting};
 use rustls::client::Resumption;
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, ConfigBuilder, Connection, ServerConfig, ServerConnection, WantsVerifier};
 use seedfast_runtime::runtime::{Error, Stream};
@@ -42,15 +43,16 @@ impl TlsConfigs {
 }
 
 impl SecurityOptions {
-    pub(super) fn load_tls(&self) -> Result<TlsConfigs, String> {
+    pub(super) fn load_tls(&self) -> Result<(TlsConfigs, Vec<CertificateDates>), String> {
         let mut configs = TlsConfigs::default();
+        let mut dates = Vec::new();
         let unusable = |certificate: &Path, why| {
             format!("{} cannot be used with its key ({why}): check both files", certificate.display())
         };
         if let (Some(certificate), Some(key)) = (&self.tls_cert, &self.tls_key) {
-            let server = server_builder()
-                .with_no_client_auth()
-                .with_single_cert(read_certificates(certificate)?, read_key(key)?);
+            let chain = read_certificates(certificate)?;
+            dates.extend(first_to_expire(Audience::Clients, certificate, &chain));
+            let server = server_builder().with_no_client_auth().with_single_cert(chain, read_key(key)?);
             configs.from_clients = Some(Arc::new(server.map_err(|why| unusable(certificate, why))?));
         }
         if let (Some(authorities), Some(certificate), Some(key)) =
@@ -58,6 +60,7 @@ impl SecurityOptions {
         {
             let (roots, chain, key) =
                 (read_authorities(authorities)?, read_certificates(certificate)?, read_key(key)?);
+            dates.extend(first_to_expire(Audience::Peers, certificate, &chain));
             let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone().into(), provider())
                 .build()
                 .map_err(|why| why.to_string())?;
@@ -79,8 +82,18 @@ impl SecurityOptions {
                 (Arc::new(NoServerSessionStorage {}), Resumption::disabled());
             (configs.from_peers, configs.to_peers) = (Some(Arc::new(server)), Some(Arc::new(client)));
         }
-        Ok(configs)
+        Ok((configs, dates))
     }
+}
+
+fn first_to_expire(
+    audience: Audience,
+    file: &Path,
+    chain: &[CertificateDer<'_>],
+) -> Option<CertificateDates> {
+    let dates = chain.iter().filter_map(|certificate| validity(certificate));
+    let (not_before, not_after) = dates.min_by_key(|(_, not_after)| *not_after)?;
+    Some(CertificateDates { audience, file: file.to_owned(), not_before, not_after })
 }
 
 fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
@@ -94,13 +107,15 @@ pub(super) struct TlsState {
     pub(super) received: Vec<u8>,
     /// An empty buffer for the next records to send.
     spare: Vec<u8>,
+    /// Why the connection has failed.
+    pub(super) failure: Option<String>,
 }
 
 impl TlsState {
     pub(super) fn new(mut connection: Connection, socket: &mut RealStream) -> Self {
         // Records go to the socket at once, whose backlog the callers limit.
         connection.set_buffer_limit(None);
-        let mut tls = TlsState { connection, received: Vec::new(), spare: Vec::new() };
+        let mut tls = TlsState { connection, received: Vec::new(), spare: Vec::new(), failure: None };
         tls.send(socket);
         tls
     }
@@ -166,6 +181,7 @@ impl TlsState {
         self.received.shrink_to(CHUNK);
         let result = self.connection.process_new_packets();
         self.send(socket);
+        self.failure = result.as_ref().err().map(ToString::to_string);
         let explain = |why| {
             format!("a TLS connection failed ({why}): check that both ends use TLS, and their certificates")
         };

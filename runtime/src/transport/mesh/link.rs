@@ -1,5 +1,6 @@
 //! Maintains the stream to one peer.
 
+use super::failure::{DialFailure, fail};
 use super::records::{admit, heed};
 use super::state::{ANNOUNCEMENT, LinkState};
 use super::{SharedMesh, directory, removal};
@@ -124,10 +125,18 @@ pub(super) fn encode_hello<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> 
 /// Opens a stream to a peer and exchanges hellos; `None` if the peer does not respond or is refused.
 async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, address: &str) -> Option<R::Stream> {
     let deadline = shared.runtime.now().monotonic + shared.limits.hello;
-    let mut stream = before(shared, deadline, shared.runtime.connect(address)).await?.ok()?;
+    let mut stream = match before(shared, deadline, shared.runtime.connect(address)).await {
+        Some(Ok(stream)) => stream,
+        Some(Err(why)) => return fail(shared, node, DialFailure::Connect(why)),
+        None => return fail(shared, node, DialFailure::ConnectTimeout),
+    };
     let (mine, mut bytes) = encode_hello(shared, node);
     stream.write(&mut bytes);
-    let theirs = before(shared, deadline, read_hello(&mut stream)).await??;
+    let theirs = match before(shared, deadline, read_hello(&mut stream)).await {
+        Some(Some(theirs)) => theirs,
+        Some(None) => return fail(shared, node, stream.handshake_failure().unwrap_or(DialFailure::Closed)),
+        None => return fail(shared, node, DialFailure::HelloTimeout),
+    };
     let agreed = match theirs {
         Ok((theirs, journals)) => mine.agree(&theirs).map(|_| (theirs, journals)),
         Err(why) => Err(why),
@@ -158,11 +167,13 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, address: &str) -
             }
             let peer = state.peer_mut(node)?;
             (peer.frame_limit, peer.contact.is_reached) = (theirs.frame_limit, true);
+            peer.contact.failure = None;
             Some(stream)
         }
         Err(why) => {
             state.refuse(why);
-            None
+            drop(state);
+            fail(shared, node, DialFailure::Refused(why))
         }
     }
 }

@@ -6,6 +6,7 @@
 
 mod arrival;
 pub(crate) mod directory;
+pub(crate) mod failure;
 mod link;
 mod records;
 mod removal;

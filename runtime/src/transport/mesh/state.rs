@@ -1,6 +1,7 @@
 //! The state of a mesh: its peers, the incoming streams, and the inputs that wait for the process.
 
 use super::directory::DirectoryState;
+use super::failure::DialFailure;
 use super::records::KnownJournals;
 use super::{Limits, MeshCounters};
 use crate::buffer::{Buffer, Pool};
@@ -88,6 +89,8 @@ pub(super) struct PeerContact {
     pub(super) dialer: Option<Waker>,
     /// Whether the stream to the peer is open.
     pub(super) is_reached: bool,
+    /// Why the last attempt to open it has failed.
+    pub(super) failure: Option<DialFailure>,
     /// Whether the peer last connected with a replacement journal.
     pub(super) is_replacement: bool,
     /// The newest version of the transport that the peer stated on its last stream.

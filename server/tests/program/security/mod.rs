@@ -3,7 +3,7 @@
 mod deploy;
 mod saved_files;
 
-use crate::common::{Cluster, ask, assert_contains, encoded, program, run, signal, until, wait_until};
+use crate::common::{Cluster, ask, assert_contains, encoded, get, program, run, signal, until, wait_until};
 use seedfast_core::transport::Hello;
 use seedfast_core::{ClusterId, NodeId};
 use seedfast_kv::Command;
@@ -50,6 +50,15 @@ fn exchange(access: &Access, address: &str, bytes: &[u8]) -> String {
     String::from_utf8_lossy(&reply).into()
 }
 
+#[track_caller]
+fn wait_for_route(cluster: &Cluster, index: usize, route: &str, part: &str) {
+    wait_until(part, || get(cluster.nodes[index].metrics, route).is_ok_and(|(_, body)| body.contains(part)));
+}
+
+fn status(cluster: &Cluster, index: usize) -> String {
+    ask(cluster.nodes[index].clients, &["SEEDFAST", "STATUS"]).unwrap_or_default()
+}
+
 #[test]
 fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart() {
     let mut cluster = Cluster::formatted(3);
@@ -64,6 +73,7 @@ fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart
     let value = "x".repeat(200_000);
     assert_eq!(cluster.ask(&["SET", "large", &value]), "OK");
     cluster.wait_for_log(0, "invalid peer certificate");
+    wait_for_route(&cluster, 0, "/metrics", "seedfast_peer_unreachable{peer=\"3\",cause=\"tls\"} 1");
     wait_until("one peer", || cluster.info(0).contains("peers_connected:1"));
     // Without authentication, a replica replies to any hello with its own.
     let (mut hello, peers) = (Vec::new(), cluster.list[2..].split('/').next().unwrap());
@@ -73,6 +83,8 @@ fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart
     }
     fs::copy(&good[0], &bad[0]).unwrap();
     cluster.wait_for_log(2, "stay in use");
+    wait_for_route(&cluster, 2, "/metrics", "seedfast_certificate_expiry_timestamp_seconds{port=\"peers\"} ");
+    wait_until("the warning", || status(&cluster, 2).contains("warning: a restart would fail"));
     fs::copy(&good[1], &bad[1]).unwrap();
     cluster.succeed(&["leader", "move", "--to", "3"]);
     assert!(cluster.ask(&["GET", "large"]) == value);
@@ -90,6 +102,7 @@ fn a_peer_needs_the_secret_and_can_get_it_without_a_restart() {
     }
     assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
     cluster.wait_for_log(0, "did not prove the secret");
+    wait_until("the cause", || status(&cluster, 0).contains("does not accept the secret"));
     wait_until("one peer", || cluster.info(0).contains("peers_connected:1"));
     let (mut hello, peers) = (Vec::new(), cluster.list[2..].split('/').next().unwrap());
     Hello { versions: (1, 1), ..Hello::new(ClusterId(0), NodeId(3), NodeId(1), 99) }.encode(&mut hello);
@@ -98,6 +111,8 @@ fn a_peer_needs_the_secret_and_can_get_it_without_a_restart() {
     fs::copy(&right, &wrong).unwrap();
     cluster.succeed(&["leader", "move", "--to", "3"]);
     assert_eq!(cluster.ask(&["GET", "key"]), "value");
+    fs::remove_file(&wrong).unwrap();
+    wait_for_route(&cluster, 2, "/stoppable", "a restart would fail");
 }
 
 #[test]

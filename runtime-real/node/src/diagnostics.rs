@@ -1,0 +1,269 @@
+//! What a node can find out about its ports and certificates, for the log, the status and the metrics of every server.
+
+use crate::cluster::HostPort;
+use crate::security::{Audience, SecureRuntime};
+use seedfast_boundary::__private::one_line;
+use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
+use seedfast_runtime::__private::{DialFailure, last_dial};
+use seedfast_runtime::runtime::{Error, Runtime};
+use seedfast_runtime::transport::{MeshView, Refused};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::time::UNIX_EPOCH;
+use tracing::warn;
+
+/// The time for which a peer may be missing without a warning, as it is during a restart.
+const GRACE: Duration = Duration::from_secs(3);
+/// Minimum interval between two warnings about one peer, whose attempts may fail in alternating ways.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// The time in seconds that a shutdown may take, for which the peers' certificate has to remain valid.
+const RESTART_SECONDS: u64 = 5;
+/// The cause of which each server logs its own explanation.
+const REFUSED_GREETING: &str = "greeting";
+
+/// A port, as it was requested and as it is bound.
+#[derive(Clone)]
+pub(crate) struct BoundPort {
+    pub(crate) requested: HostPort,
+    pub(crate) bound: String,
+}
+
+/// A member to which this node cannot connect.
+pub struct UnreachablePeer {
+    pub node: NodeId,
+    /// The value of the label `cause`.
+    pub cause: &'static str,
+    /// The address, the cause and the next step.
+    pub explanation: String,
+}
+
+/// One sample of a gauge. Its labels need no escaping.
+pub struct DiagnosticGauge {
+    pub name: &'static str,
+    pub help: &'static str,
+    pub labels: Vec<(&'static str, String)>,
+    pub value: u64,
+}
+
+/// The time from which a peer's failure may be logged, and the cause that was logged last.
+struct PeerOutage {
+    due: Instant,
+    logged: Option<&'static str>,
+}
+
+pub struct NodeDiagnostics {
+    secure: SecureRuntime,
+    mesh: MeshView<SecureRuntime>,
+    /// The host under which the peers have this node.
+    host: String,
+    peer_port: BoundPort,
+    client_ports: Vec<BoundPort>,
+    started: Instant,
+    members: Cell<PeerSet>,
+    /// The peers that have connected to this node since its start.
+    arrived: Cell<PeerSet>,
+    outages: RefCell<BTreeMap<NodeId, PeerOutage>>,
+    logged: RefCell<Vec<String>>,
+}
+
+impl NodeDiagnostics {
+    pub(crate) fn new(
+        secure: &SecureRuntime,
+        mesh: MeshView<SecureRuntime>,
+        host: &str,
+        peer_port: BoundPort,
+        client_ports: Vec<BoundPort>,
+    ) -> Self {
+        NodeDiagnostics {
+            secure: secure.clone(),
+            mesh,
+            host: host.to_owned(),
+            peer_port,
+            client_ports,
+            started: secure.now().monotonic,
+            members: Cell::default(),
+            arrived: Cell::default(),
+            outages: RefCell::default(),
+            logged: RefCell::default(),
+        }
+    }
+
+    /// Takes the present members, and logs what is new. It has to be called several times a second.
+    pub fn update(&self, members: PeerSet) {
+        let now = self.secure.now().monotonic;
+        self.members.set(members);
+        self.arrived.update(|arrived| arrived.or(self.mesh.connected_peers()));
+        let warnings = self.warnings();
+        let logged = self.logged.replace(warnings.clone());
+        warnings.iter().filter(|warning| !logged.contains(warning)).for_each(|warning| warn!("{warning}"));
+
+        let unreachable = self.unreachable_peers();
+        let mut outages = self.outages.borrow_mut();
+        outages.retain(|node, _| unreachable.iter().any(|peer| peer.node == *node));
+        for UnreachablePeer { node, cause, explanation } in unreachable {
+            let outage = outages.entry(node).or_insert(PeerOutage { due: now + GRACE, logged: None });
+            if now >= outage.due && outage.logged != Some(cause) && cause != REFUSED_GREETING {
+                warn!(cause, "cannot connect to node {}: {explanation}", node.0);
+                *outage = PeerOutage { due: now + WARNING_INTERVAL, logged: Some(cause) };
+            }
+        }
+    }
+
+    pub fn unreachable_peers(&self) -> Vec<UnreachablePeer> {
+        let describe = |node| {
+            let (address, failure) = last_dial(&self.mesh, node)?;
+            let (cause, explanation) = explain(&address, failure?);
+            Some(UnreachablePeer { node, cause, explanation: one_line(&explanation) })
+        };
+        self.members.get().iter().filter_map(describe).collect()
+    }
+
+    /// Returns the warnings about this node itself.
+    pub fn warnings(&self) -> Vec<String> {
+        let credentials = &self.secure.credentials;
+        let now = unix_seconds();
+        let mut warnings = Vec::new();
+        warnings.extend(self.loopback_warning());
+        warnings.extend(credentials.certificates().iter().filter_map(|dates| dates.warning(now)));
+        warnings.extend(
+            credentials.reload_failure().map(|why| format!("a restart would fail: {}", one_line(&why))),
+        );
+        // Both ports may have the same certificate.
+        warnings.dedup();
+        warnings
+    }
+
+    /// Checks that a start would accept the certificates and passwords that are in the files now.
+    pub fn check_restart(&self) -> Result<(), String> {
+        if let Some(why) = self.secure.credentials.reload_failure() {
+            return Err(format!("a restart would fail: {}", one_line(&why)));
+        }
+        let restarted = unix_seconds() + RESTART_SECONDS;
+        let certificates = self.secure.credentials.certificates();
+        match certificates.iter().find(|dates| dates.audience == Audience::Peers) {
+            Some(dates) if dates.not_after < restarted => {
+                let file = one_line(&dates.file.to_string_lossy());
+                Err(format!("a restart would fail: replace the expired certificate {file}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the samples, of which those with one name are adjacent.
+    pub fn gauges(&self) -> Vec<DiagnosticGauge> {
+        let mut gauges = vec![DiagnosticGauge {
+            name: "loopback_only",
+            help: "Whether other machines need a port that listens only on loopback.",
+            labels: Vec::new(),
+            value: self.loopback_warning().is_some().into(),
+        }];
+        gauges.extend(self.unreachable_peers().iter().map(|peer| DiagnosticGauge {
+            name: "peer_unreachable",
+            help: "Present while connections to that member fail, with the cause.",
+            labels: vec![("peer", peer.node.0.to_string()), ("cause", peer.cause.into())],
+            value: 1,
+        }));
+        gauges.extend(self.secure.credentials.certificates().iter().map(|dates| DiagnosticGauge {
+            name: "certificate_expiry_timestamp_seconds",
+            help: "When the certificate of that port expires.",
+            labels: vec![(
+                "port",
+                if dates.audience == Audience::Peers { "peers" } else { "clients" }.into(),
+            )],
+            value: dates.not_after,
+        }));
+        gauges
+    }
+
+    /// Loopback alone is no mistake: all nodes may share a machine, or a proxy may forward to the port.
+    fn loopback_warning(&self) -> Option<String> {
+        let (port, flag) = if self.peer_port.is_loopback() {
+            let remote: PeerSet = self.members.get().iter().filter(|node| self.is_remote(*node)).collect();
+            let is_overdue = self.secure.now().monotonic >= self.started + GRACE;
+            let is_isolated = !remote.is_empty() && remote.and(self.arrived.get()).is_empty();
+            (is_overdue && is_isolated).then_some((&self.peer_port, "--listen-peers and --listen"))?
+        } else {
+            let is_unintended =
+                |port: &&BoundPort| port.is_loopback() && !names_loopback(&port.requested.host);
+            (self.client_ports.iter().find(is_unintended)?, "--listen")
+        };
+        Some(format!(
+            "this node listens for {} only on the loopback address {}, which no other machine can reach: correct the \
+             name in /etc/hosts, or choose the interface with {flag}",
+            port.requested, port.bound
+        ))
+    }
+
+    /// Whether the address of a peer names another machine.
+    fn is_remote(&self, node: NodeId) -> bool {
+        let address = last_dial(&self.mesh, node).and_then(|(address, _)| address.parse::<HostPort>().ok());
+        address.is_some_and(|address| address.host != self.host && !names_loopback(&address.host))
+    }
+}
+
+impl BoundPort {
+    fn is_loopback(&self) -> bool {
+        self.bound.parse::<SocketAddr>().is_ok_and(|address| address.ip().to_canonical().is_loopback())
+    }
+}
+
+fn unix_seconds() -> u64 {
+    UNIX_EPOCH.elapsed().map_or(0, |elapsed| elapsed.as_secs())
+}
+
+fn names_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
+}
+
+/// Returns the label and the explanation of a failure.
+fn explain(address: &str, failure: DialFailure) -> (&'static str, String) {
+    const SAME_FLAGS: &str =
+        "check the address, and that all nodes or none have --peer-secret-file or --peer-ca";
+    match failure {
+        // Only after a failed lookup does the runtime append a reason to the address.
+        DialFailure::Connect(Error::Unreachable(what)) if what.starts_with(&format!("{address} (")) => (
+            "name",
+            format!(
+                "this machine cannot resolve {what}: correct DNS or /etc/hosts, or give that node another address"
+            ),
+        ),
+        DialFailure::Connect(Error::Refused(_)) => (
+            "refused",
+            format!("{address} has refused the connection: check that the node runs, and listens there"),
+        ),
+        DialFailure::Connect(Error::Unreachable(_)) | DialFailure::ConnectTimeout => (
+            "timeout",
+            format!("{address} does not respond: check its machine, its name, the route and firewalls"),
+        ),
+        DialFailure::Connect(why) => ("other", why.to_string()),
+        DialFailure::Tls(why) => (
+            "tls",
+            format!(
+                "TLS with {address} failed ({why}): check that both nodes use it, and their certificates"
+            ),
+        ),
+        DialFailure::Secret => (
+            "secret",
+            format!(
+                "{address} does not accept the secret: check that all nodes have the same --peer-secret-file"
+            ),
+        ),
+        DialFailure::Closed => {
+            ("handshake", format!("{address} closed the connection at once: {SAME_FLAGS}"))
+        }
+        DialFailure::HelloTimeout => (
+            "handshake",
+            format!(
+                "{address} accepts connections and sends nothing: check whether it hangs; else {SAME_FLAGS}"
+            ),
+        ),
+        DialFailure::Refused(Refused::NotAPeer) => {
+            ("handshake", format!("{address} does not greet as a peer: {SAME_FLAGS}"))
+        }
+        DialFailure::Refused(why) => {
+            (REFUSED_GREETING, format!("the greeting of {address} was not accepted: {why}"))
+        }
+    }
+}
