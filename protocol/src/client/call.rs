@@ -168,6 +168,7 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
     ) -> Result<S::Response, FailedAttempt> {
         let core = self.core;
         let attempt_deadline = deadline.min(Instant::now() + core.attempt_timeout);
+        let call_deadline = deadline;
         let deadline = if self.is_idempotent { attempt_deadline } else { deadline };
         let mut connection = self.connect(node, address, attempt_deadline).await.map_err(|failure| {
             core.routes().avoid(node, address);
@@ -190,18 +191,27 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         self.has_sent = true;
         connection.send(&self.request, deadline).await.map_err(FailedAttempt::broken)?;
         let response = loop {
-            let until = if self.overdue.is_empty() { deadline } else { Instant::now() + POLL_INTERVAL };
+            let is_polling = !self.overdue.is_empty() || Instant::now() >= deadline;
+            let until = if is_polling { Instant::now() + POLL_INTERVAL } else { deadline };
             if let Some(response) = self.receive(&mut connection, until).await? {
                 break response;
             }
             if let Some(response) = self.poll_overdue().await {
                 return Ok(response);
             }
-            if Instant::now() >= deadline {
-                self.overdue.truncate(MAX_OVERDUE - 1);
-                self.overdue.push(connection);
-                return Err(FailedAttempt::broken(io::ErrorKind::TimedOut.into()));
+            if Instant::now() < deadline {
+                continue;
             }
+            self.overdue.truncate(MAX_OVERDUE - 1);
+            if let Some(slot) = core.dialer.budget.for_auxiliary() {
+                connection.slot = Some(slot);
+                self.overdue.push(connection);
+            } else if self.overdue.is_empty() && Instant::now() < call_deadline {
+                // If the request is merely slow, closing its only attempt would discard the response. If the node
+                // hangs, the calls that have slots soon complete elsewhere.
+                continue;
+            }
+            return Err(FailedAttempt::broken(io::ErrorKind::TimedOut.into()));
         };
         core.routes().keep_idle(connection);
         let failure = match S::disposition(&response) {
@@ -277,7 +287,9 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         if let Some(connection) = self.core.routes().take_idle(expected) {
             return Ok(connection);
         }
+        let slot = self.core.routes().make_room(&self.core.dialer.budget);
         let mut connection = self.core.dialer.open(address, deadline).await?;
+        connection.slot = slot;
         let node = connection.node;
         match connection.introduction.take() {
             // A node that has taken over the address still leads to the members.

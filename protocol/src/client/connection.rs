@@ -1,5 +1,6 @@
 //! A client's connection to one node.
 
+use super::budget::{ConnectionBudget, ConnectionSlot};
 use super::socket::{ClientSocket, block_on, time_left};
 use crate::serve::introduction::NodeIntroduction;
 use crate::stack::{INTRODUCE, greeting};
@@ -9,6 +10,7 @@ use seedfast_node::__private::access::{Access, BlockingStream, ClientCipher, spe
 use seedfast_runtime::__private::frame::{put_request, take_answer};
 use seedfast_typed::__private::MALFORMED_REQUEST;
 use std::io::{self, ErrorKind};
+use std::sync::Arc;
 use std::sync::mpsc::{self, TryRecvError};
 use std::time::{Duration, Instant};
 
@@ -26,10 +28,13 @@ const SURVEY_INTERVAL: Duration = Duration::from_millis(1);
 pub(crate) struct NodeDialer {
     pub(crate) protocol: String,
     pub(crate) access: Access,
+    pub(super) budget: Arc<ConnectionBudget>,
 }
 
 pub(super) struct NodeConnection<T> {
     socket: T,
+    /// It is declared after the socket, so that it is returned after that is closed.
+    pub(super) slot: Option<ConnectionSlot>,
     cipher: ClientCipher,
     /// The node that the greeting named.
     pub(super) node: NodeId,
@@ -59,6 +64,10 @@ impl From<io::Error> for ConnectFailure {
 }
 
 impl NodeDialer {
+    pub(crate) fn new(protocol: &str, access: Access) -> Self {
+        NodeDialer { protocol: protocol.to_owned(), access, budget: Arc::default() }
+    }
+
     /// Connects, checks the greeting, sends the password if the node needs one, and asks for its introduction.
     pub(super) async fn open<T: ClientSocket>(
         &self,
@@ -102,6 +111,7 @@ impl NodeDialer {
     ) -> Result<(NodeConnection<T>, bool), ConnectFailure> {
         let mut connection = NodeConnection {
             socket: T::connect(address, time_left(deadline)?).await?,
+            slot: None,
             cipher: ClientCipher::new(&self.access, address)?,
             node: NodeId(0),
             introduction: None,
@@ -140,8 +150,18 @@ impl NodeDialer {
     ) {
         let (sender, receiver) = mpsc::channel();
         for (expected, address) in nodes {
+            let slot = loop {
+                if let Some(slot) = self.budget.for_auxiliary() {
+                    break slot;
+                }
+                if receiver.try_iter().any(&mut is_enough) || Instant::now() >= deadline {
+                    return;
+                }
+                T::sleep(SURVEY_INTERVAL).await;
+            };
             let (sender, dialer) = (sender.clone(), self.clone());
             T::spawn(async move {
+                let _slot = slot;
                 if let Ok(NodeConnection { node, introduction: Some(found), .. }) =
                     dialer.open::<T>(&address, deadline).await
                 {

@@ -1,9 +1,10 @@
 //! The clients with which applications call a protocol: a blocking one, and one for Tokio.
 //!
 //! They differ only in their `socket`. Each runs a `call` over `connection`s to the nodes of its `routes`, whose cluster
-//! `identity` decides.
+//! `identity` decides. `budget` limits the number of connections.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
 
+mod budget;
 mod call;
 mod connection;
 mod identity;
@@ -152,7 +153,7 @@ impl<S: TypedService> Client<S> {
     pub(crate) fn of(protocol: &str, cluster: Cluster, given: Option<Cluster>) -> Self {
         let expected = given.map_or(ExpectedCluster::Any, ExpectedCluster::Listed);
         let core = ClientCore {
-            dialer: NodeDialer { protocol: protocol.to_owned(), access: Access::default() },
+            dialer: NodeDialer::new(protocol, Access::default()),
             shapes: client_shapes::<S>(),
             timeout: Duration::from_secs(10),
             attempt_timeout: ATTEMPT_TIMEOUT.into(),

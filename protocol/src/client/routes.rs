@@ -1,5 +1,6 @@
 //! What a client keeps between calls: its cluster, the members with their addresses, and idle connections.
 
+use super::budget::{ConnectionBudget, ConnectionSlot};
 use super::connection::NodeConnection;
 use super::identity::ExpectedCluster;
 use super::socket::ClientSocket;
@@ -110,6 +111,16 @@ impl<T: ClientSocket> ClientRoutes<T> {
             if is_reusable {
                 return Some(connection);
             }
+        }
+    }
+
+    /// Returns the slot for a new connection, for which it closes idle ones if necessary.
+    pub(super) fn make_room(&mut self, budget: &ConnectionBudget) -> Option<ConnectionSlot> {
+        loop {
+            if let Some(slot) = budget.for_attempt() {
+                return Some(slot);
+            }
+            self.idle.values_mut().filter(|idle| !idle.is_empty()).max_by_key(|idle| idle.len())?.remove(0);
         }
     }
 

@@ -15,7 +15,7 @@ pub(crate) fn ask_for_status(
     protocol: &str,
     deadline: Instant,
 ) -> Result<(NodeIntroduction, NodeStatus), String> {
-    let dialer = NodeDialer { protocol: protocol.to_owned(), access: access.clone() };
+    let dialer = NodeDialer::new(protocol, access.clone());
     let mut connection = block_on(dialer.open::<BlockingStream>(&member.clients.to_string(), deadline))
         .map_err(|(ConnectFailure::Unreachable(why) | ConnectFailure::Rejected(why))| why)?;
     let introduction =

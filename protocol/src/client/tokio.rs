@@ -21,8 +21,8 @@ const MAX_CALLS: usize = 256;
 
 /// A client for Tokio, with the rules and the settings of the [`Client`] from which it is made.
 ///
-/// Clones share their connections. Up to 256 calls run at once, and further ones wait within their timeouts. The runtime
-/// needs its drivers for I/O and time.
+/// Clones share their connections, of which there are at most 384. Up to 256 calls run at once, and further ones wait
+/// within their timeouts. The runtime needs its drivers for I/O and time.
 ///
 /// ```no_run
 /// # use seedfast_protocol::{Client, prelude::TypedService};

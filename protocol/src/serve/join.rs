@@ -92,8 +92,7 @@ pub(super) fn prepare(
     let origin = running.origin();
     check_declared(definition, origin)?;
     let access = Access::from_files(running.tls_ca.as_deref(), running.password_file.as_deref());
-    let dialer =
-        NodeDialer { protocol: definition.name.to_owned(), access: access.map_err(ExitError::usage)? };
+    let dialer = NodeDialer::new(definition.name, access.map_err(ExitError::usage)?);
     let found = running.ask(&dialer).map_err(ExitError::usage)?;
     if let Some(name) = name.as_ref().filter(|_| *name != found.name) {
         return Err(ExitError::usage(format!(

@@ -1,8 +1,10 @@
 //! The client for Tokio. The runtime has one thread, so a call that blocked it would hang these tests.
 
 use crate::members::{ClubSite, club, number, set_members};
-use crate::processes::{Request, Response, Site};
+use crate::monitoring::{METRICS, metric, when_ready};
+use crate::processes::{Request, Response, Site, wait_for};
 use seedfast_boundary::NodeId;
+use seedfast_node::__private::launcher::{PATIENCE, POLL_INTERVAL};
 use seedfast_protocol::CallError;
 use tokio::runtime::Builder;
 
@@ -60,5 +62,36 @@ fn a_cancelled_call_is_not_repeated_and_its_response_reaches_no_other() {
             Ok(Response::Number(2_000_000))
         );
         assert!(matches!(client.call(&Request::Halt).await, Err(CallError::InDoubt(_))));
+    });
+}
+
+#[test]
+fn all_calls_run_at_once_and_their_connections_to_all_nodes_have_one_limit() {
+    let club = ClubSite::new("club");
+    let nodes = [0, 1, 2].map(|node| club.serve(node, METRICS));
+    let addresses = nodes.each_ref().map(when_ready);
+    let connections =
+        || addresses.iter().map(|address| metric(address, "seedfast_connected_clients")).sum::<f64>();
+    assert_eq!(club.client("CLUSTER").call(&set_members(1, &[0, 1, 2])), number(1));
+    let client = club.client("CLUSTER").with_attempt_timeout(PATIENCE).into_tokio();
+    run(async {
+        let spawn = |request: fn() -> club::Request| {
+            let client = client.clone();
+            tokio::spawn(async move { client.call(&request()).await })
+        };
+        // Each of these connects to node 0, and is redirected.
+        let calls: Vec<_> = (0..256).map(|_| spawn(|| club::Request::Lead)).collect();
+        for call in calls {
+            assert_eq!(call.await.unwrap(), number(2));
+        }
+        wait_for("at most 384 connections", || (connections() <= 384.0).then_some(()));
+        // These get no response, because there is no such node.
+        let _pending: Vec<_> = (0..256).map(|_| spawn(|| club::Request::Ping(NodeId(9)))).collect();
+        let deadline = tokio::time::Instant::now() + PATIENCE;
+        while metric(&addresses[2], "seedfast_connected_clients") < 256.0 {
+            assert!(tokio::time::Instant::now() < deadline, "fewer than 256 calls run at once");
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        wait_for("at most 384 connections", || (connections() <= 384.0).then_some(()));
     });
 }
