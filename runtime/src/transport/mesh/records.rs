@@ -2,6 +2,7 @@
 
 use super::SharedMesh;
 use super::link::before;
+use super::state::MeshState;
 use crate::id::NodeId;
 use crate::journal::DeviceOrigin;
 use crate::runtime::{Runtime, Task, remember};
@@ -25,13 +26,23 @@ pub(super) struct KnownJournals {
     durable: Option<PeerJournals>,
     writer: Option<Waker>,
     waiting: Vec<Waker>,
+    write: RegistryWrite,
+}
+
+/// The state of the write to the registry's device.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RegistryWrite {
+    Idle,
+    Pending,
+    /// It has been pending for so long that a peer was refused.
+    Overdue,
 }
 
 impl KnownJournals {
     /// Starts with the record on the device, if there is one.
     pub(super) fn new(durable: Option<PeerJournals>) -> Self {
         let seen = durable.unwrap_or([None; _]);
-        KnownJournals { seen, durable, writer: None, waiting: Vec::new() }
+        KnownJournals { seen, durable, writer: None, waiting: Vec::new(), write: RegistryWrite::Idle }
     }
 
     /// The journal that `node` last connected with.
@@ -73,6 +84,23 @@ impl KnownJournals {
     }
 }
 
+impl<R: Runtime> MeshState<R> {
+    /// Whether no frames are sent, because the disk hangs while a new peer waits to be admitted. A leader can go on with
+    /// the disks of its followers, but could never add the spare that is to replace it. Without its frames, the others
+    /// elect a node that can. The store has no directory, and its leaders step down by themselves.
+    pub(super) fn is_muted(&self) -> bool {
+        self.records.write == RegistryWrite::Overdue && self.directory.is_some()
+    }
+
+    fn end_registry_write(&mut self) {
+        if self.is_muted() {
+            // These tasks report to the process that there is room again.
+            self.peers.iter_mut().flatten().filter_map(|peer| peer.sender.take()).for_each(Waker::wake);
+        }
+        self.records.write = RegistryWrite::Idle;
+    }
+}
+
 /// Writes each change of the record to the device of this name, for the lifetime of the mesh.
 pub(super) async fn keep<R: Runtime>(
     shared: Rc<SharedMesh<R>>,
@@ -81,7 +109,10 @@ pub(super) async fn keep<R: Runtime>(
 ) {
     loop {
         let recorded = poll_fn(|cx| shared.state.borrow_mut().records.poll_changed(cx)).await;
-        if registry.write(&recorded).await {
+        shared.state.borrow_mut().records.write = RegistryWrite::Pending;
+        let is_written = registry.write(&recorded).await;
+        shared.state.borrow_mut().end_registry_write();
+        if is_written {
             shared.state.borrow_mut().records.written(recorded);
             continue;
         }
@@ -173,5 +204,12 @@ pub(super) async fn admit<R: Runtime>(
         peer.contact.is_replacement = is_replacement;
     }
     let durable = poll_fn(|cx| shared.state.borrow_mut().records.poll_durable(cx, node, journal));
-    before(shared, deadline, durable).await.ok_or(Refused::Unrecorded(node))
+    if before(shared, deadline, durable).await.is_some() {
+        return Ok(());
+    }
+    let records = &mut shared.state.borrow_mut().records;
+    if records.write == RegistryWrite::Pending {
+        records.write = RegistryWrite::Overdue;
+    }
+    Err(Refused::Unrecorded(node))
 }

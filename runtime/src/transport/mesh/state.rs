@@ -284,6 +284,7 @@ impl<R: Runtime> MeshState<R> {
 
     pub(super) fn send(&mut self, node: NodeId, header: &HeaderBytes, frame: &[u8]) {
         let retired = self.reformatted.is_some();
+        let is_muted = self.is_muted();
         let peer = self.peers.get_mut(usize::from(node.0)).and_then(Option::as_mut);
         if let Some(limit) = peer.as_ref().map(|peer| peer.frame_limit)
             && frame.len() > limit as usize
@@ -291,7 +292,7 @@ impl<R: Runtime> MeshState<R> {
             return self.drop_oversized(frame.len(), limit);
         }
         let taken = peer.is_some_and(|peer| {
-            if peer.link == LinkState::BackingOff || retired {
+            if peer.link == LinkState::BackingOff || retired || is_muted {
                 peer.outgoing.miss();
                 return false;
             }
@@ -332,13 +333,14 @@ impl<R: Runtime> MeshState<R> {
     /// Notifies the process once as many bytes as the largest frame has have left the queue towards `node`.
     fn release(&mut self, node: NodeId) {
         let index = usize::from(node.0);
+        let is_muted = self.is_muted();
         let (Some(unreleased), Some(Some(peer))) = (self.unreleased.get_mut(index), self.peers.get(index))
         else {
             return;
         };
         let bytes = unreleased.saturating_sub(peer.outgoing.held());
         // Without a stream, a process that refills the queue at each notice would spin.
-        if bytes >= peer.frame_limit as usize && peer.contact.is_reached {
+        if bytes >= peer.frame_limit as usize && peer.contact.is_reached && !is_muted {
             *unreleased -= bytes;
             self.inbox.push_back(QueueRelease { peer: node, bytes: bytes as u64 }.input());
             self.wake_driver();
