@@ -49,7 +49,6 @@ pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), Exi
     election::check_lease(options.election_timeout, options.clock_drift)?;
     let identity = DirectoryIdentity::read(&options.data)?;
     machine.check(&identity, &options.data)?;
-    directory::sync(&options.data)?;
     // `seedfast replay` can create only the store.
     machine.only_for_store("--record", options.server.record.is_enabled())?;
     if machine.name.is_some() && options.native.is_none() {
@@ -160,6 +159,8 @@ async fn node(
     let (secure, runtime, stop) =
         (assembly.secure.clone(), assembly.secure.real.clone(), assembly.stop.clone());
     let files = assembly.files.clone();
+    let synced = data.clone();
+    files.run(move || directory::sync(&synced)).await?;
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = directory::open_journal(&runtime, identity.media, data).await?;
     let lost = lost_journal(&options, &cluster, &identity);

@@ -18,7 +18,7 @@ use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::security::{ClientRights, ObservationSink, SecureListener};
 use seedfast_node::__private::{directory, listeners, record};
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, drive, start};
-use seedfast_runtime::runtime::{Listener, Runtime, Stream};
+use seedfast_runtime::runtime::{Listener, Runtime, Stream, Task};
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -72,7 +72,6 @@ impl ServedNode {
         let identity = NodeIdentity::read(&definition, &data)?;
         let known = KnownAddresses::resolve(&definition, &identity, &data, &options)?;
         options.server.security.admin_password_file = options.admin_password_file.take();
-        directory::sync(&data)?;
         let (origin, node, nodes) = (identity.origin(), identity.node, identity.members.voters());
         let config = NodeConfig { origin, node, nodes, settings, has_transport: true };
         Ok(ServedNode { definition, config, options, data, identity, known })
@@ -85,6 +84,8 @@ impl ServedNode {
         let (secure, runtime, stop) =
             (server.secure.clone(), server.secure.real.clone(), server.stop.clone());
         let files = server.files.clone();
+        let synced = data.clone();
+        files.run(move || directory::sync(&synced)).await?;
         let devices = vec![directory::open_journal(&runtime, identity.media, data).await?];
         log_backend(&runtime);
         directory::log_write_strategy(identity.size, devices[0].means());
@@ -162,11 +163,12 @@ impl ServedNode {
             "listening"
         );
         // It does not run if the first burst ends the node.
-        runtime.spawn(async move { on_start(addresses, health) });
+        let announcing = runtime.spawn(async move { on_start(addresses, health) });
 
         let start = Start { incarnation, ..start(&secure, identity.cluster, node, &endpoint, &devices) };
         let mut ports = Ports { endpoint, devices, clients, stop };
         let ended = drive(&secure, &mut process, start, &mut ports, &mut tap).await;
+        announcing.cancel();
         tap.finish(&ended);
         files.flush(&runtime).await;
         check_accepted()?;
