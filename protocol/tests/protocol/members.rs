@@ -292,7 +292,7 @@ fn a_node_without_the_secrets_of_the_others_is_noticed() {
     (0..3).for_each(|node| club.format(node, "--cluster CLUSTER"));
     let _careful = club.serve(0, "--password-file user --admin-password-file admin --peer-secret-file user");
     let careless = club.serve(1, "--password-file user");
-    careless.prints("the same --peer-secret-file or --peer-ca");
+    careless.prints("all nodes or none have --peer-secret-file or --peer-ca");
     let status = club.expect("status --cluster CLUSTER --password-file user", 1, "--admin-password-file");
     let (of_careful, _) = status.split_once("\nnode 1").unwrap();
     assert!(!of_careful.contains("warning"), "{status}");
