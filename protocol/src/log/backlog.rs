@@ -28,6 +28,12 @@ pub(super) struct LogBacklog<R> {
     checkpoint_interval: Option<u32>,
     /// Number of further bytes of records after which a checkpoint is due, so that the state is measured again.
     bytes_until_measurement: Option<usize>,
+    notes: SpaceNotes,
+}
+
+/// What the host is to learn about the space of the log.
+#[derive(Default)]
+struct SpaceNotes {
     /// The lengths of the largest record and checkpoint that the host has not been notified of.
     largest_record: Option<u64>,
     largest_checkpoint: Option<u64>,
@@ -82,10 +88,7 @@ impl<R> LogBacklog<R> {
             records_since_checkpoint: recovered_records,
             checkpoint_interval,
             bytes_until_measurement: None,
-            largest_record: None,
-            largest_checkpoint: None,
-            lacks_space: false,
-            is_noted_as_full: false,
+            notes: SpaceNotes::default(),
         }
     }
 
@@ -98,7 +101,7 @@ impl<R> LogBacklog<R> {
 
     /// Notes the length of a checkpoint for the host, and checks it.
     pub(super) fn measure_checkpoint(&mut self, length: usize) -> Result<(), LogError> {
-        self.largest_checkpoint = self.largest_checkpoint.max(Some(length as u64));
+        self.notes.largest_checkpoint = self.notes.largest_checkpoint.max(Some(length as u64));
         let limit = self.limits().checkpoint;
         // The host warns from half of the limit. Half a ring of records can be as large as the whole limit, so a state could
         // otherwise outgrow it without any checkpoint in between.
@@ -113,21 +116,21 @@ impl<R> LogBacklog<R> {
     }
 
     pub(super) fn note_sizes(&mut self, out: &mut Outbox) {
-        if let Some(bytes) = self.largest_record.take() {
+        if let Some(bytes) = self.notes.largest_record.take() {
             note(out, HostNote::Record { bytes, limit: self.limits().record as u64 });
         }
-        if let Some(bytes) = self.largest_checkpoint.take() {
+        if let Some(bytes) = self.notes.largest_checkpoint.take() {
             note(out, HostNote::Checkpoint { bytes, limit: self.limits().checkpoint as u64 });
         }
         // A checkpoint in parts is about to free space.
-        let is_full = self.lacks_space && self.draft.is_none();
-        if std::mem::replace(&mut self.is_noted_as_full, is_full) != is_full {
+        let is_full = self.notes.lacks_space && self.draft.is_none();
+        if std::mem::replace(&mut self.notes.is_noted_as_full, is_full) != is_full {
             note(out, HostNote::LogFull(is_full));
         }
     }
 
     pub(super) fn push_record(&mut self, number: u64, record: R, bytes: &[u8]) -> Result<(), LogError> {
-        self.largest_record = self.largest_record.max(Some(bytes.len() as u64));
+        self.notes.largest_record = self.notes.largest_record.max(Some(bytes.len() as u64));
         check_length(bytes.len(), self.limits().record)?;
         let length = LENGTH_PREFIX + bytes.len();
         // Checkpoints free the ring before they are written, so it does not bound the memory if the device stalls.
@@ -143,7 +146,7 @@ impl<R> LogBacklog<R> {
             self.free = free;
         } else {
             let Some(free) = free_after(&self.layout, self.free, length) else {
-                self.lacks_space = true;
+                self.notes.lacks_space = true;
                 return Err(LogError::Full);
             };
             let mut batch = Vec::with_capacity(length);
@@ -170,7 +173,7 @@ impl<R> LogBacklog<R> {
             free_before,
         });
         self.free = self.free_after_checkpoint(free_before);
-        self.lacks_space = false;
+        self.notes.lacks_space = false;
         self.pending_checkpoint = Some(number);
         self.records_since_checkpoint = 0;
         Ok(())
@@ -235,7 +238,7 @@ impl<R> LogBacklog<R> {
         self.measure_checkpoint(draft.length).expect("every part was checked");
         self.push_write(WriteContent::LastParts(draft.unwritten.into()), Some(number));
         self.free += draft.freed;
-        self.lacks_space = false;
+        self.notes.lacks_space = false;
         self.pending_checkpoint = Some(number);
     }
 

@@ -251,13 +251,11 @@ fn explain(address: &str, failure: DialFailure) -> (&'static str, String) {
             ),
         ),
         DialFailure::Closed => {
-            ("handshake", format!("{address} closed the connection at once: {SAME_FLAGS}"))
+            ("handshake", format!("{address} closed the connection before its greeting: {SAME_FLAGS}"))
         }
         DialFailure::HelloTimeout => (
             "handshake",
-            format!(
-                "{address} accepts connections and sends nothing: check whether it hangs; else {SAME_FLAGS}"
-            ),
+            format!("{address} accepts connections and sends nothing: unless it hangs, {SAME_FLAGS}"),
         ),
         DialFailure::Refused(Refused::NotAPeer) => {
             ("handshake", format!("{address} does not greet as a peer: {SAME_FLAGS}"))
