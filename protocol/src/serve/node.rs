@@ -18,7 +18,7 @@ use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::security::{ClientRights, ObservationSink, SecureListener};
 use seedfast_node::__private::{directory, listeners, record};
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, drive, start};
-use seedfast_runtime::runtime::{Listener, Runtime, Stream};
+use seedfast_runtime::runtime::{Listener, Runtime, Stream, Task};
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -72,7 +72,6 @@ impl ServedNode {
         let identity = NodeIdentity::read(&definition, &data)?;
         let known = KnownAddresses::resolve(&definition, &identity, &data, &options)?;
         options.server.security.admin_password_file = options.admin_password_file.take();
-        directory::sync(&data)?;
         let (origin, node, nodes) = (identity.origin(), identity.node, identity.members.voters());
         let config = NodeConfig { origin, node, nodes, settings, has_transport: true };
         Ok(ServedNode { definition, config, options, data, identity, known })
@@ -84,6 +83,9 @@ impl ServedNode {
         server.secure.observations = tracing::enabled!(Level::DEBUG).then(log_sink);
         let (secure, runtime, stop) =
             (server.secure.clone(), server.secure.real.clone(), server.stop.clone());
+        let files = server.files.clone();
+        let synced = data.clone();
+        files.run(move || directory::sync(&synced)).await?;
         let devices = vec![directory::open_journal(&runtime, identity.media, data).await?];
         log_backend(&runtime);
         directory::log_write_strategy(identity.size, devices[0].means());
@@ -98,7 +100,7 @@ impl ServedNode {
         let mut endpoint = server.open_ports(identity.cluster, me, &cluster.replicas, identification).await?;
         let differences = shapes::check_peers(&mut endpoint, definition);
         let front_end = ClientFrontEnd::new(options.client_timeout.into());
-        let roster = known.attach(&secure, &endpoint, &front_end);
+        let roster = known.attach(&secure, &endpoint, &front_end, &files);
         let (mesh, if_lost) = (endpoint.watch(), if_lost(definition));
         let check_accepted = || match mesh.reformatted() {
             Some(why) => {
@@ -107,18 +109,22 @@ impl ServedNode {
             None => Ok(()),
         };
         stack::join(&secure, &endpoint, roster.members().without(node)).await;
+        files.flush(&runtime).await;
         check_accepted()?;
 
-        // This task does not wait again before the first turn, so no other one sees a process that has not started.
-        let mut tap = RecordingTap::begin(&flags.record, definition.name, identity.cluster, config)?;
-        let incarnation = incarnation::next(data).map_err(|why| {
+        let tape = flags.record.begin(node, &files).await?;
+        let mut tap = RecordingTap::begin(tape, definition.name, identity.cluster, config);
+        let counted = data.clone();
+        let incarnation = files.run(move || incarnation::next(&counted)).await.map_err(|why| {
             ExitError::usage(format!("{}: this start cannot be counted: {why}", data.display()))
         })?;
+        // This task does not wait again before the first turn, so no other one sees a process that has not started.
         let hosted = HostedProcess::new(
             definition.with_inner_kinds().process(config),
             config.nodes,
             roster,
             data.clone(),
+            files.clone(),
             stop.clone(),
         );
         let mut process = SharedProcess { hosted: Rc::new(hosted.into()), clock: runtime.clone() };
@@ -128,6 +134,7 @@ impl ServedNode {
             node,
             &process,
             endpoint.watch(),
+            server.diagnostics(me, &endpoint),
             &front_end.connections,
             &tap,
             has_admin_password,
@@ -142,7 +149,10 @@ impl ServedNode {
         }
         let (needs_renewal, watched) = (tap.needs_renewal(), health.clone());
         let may_restart = move || needs_renewal() && watched.disconnected_members().is_empty();
-        server.supervise(health.clone(), flags.record.clone().renewal(node, runtime.clone(), may_restart));
+        server.supervise(
+            health.clone(),
+            flags.record.clone().renewal(node, runtime.clone(), files.clone(), may_restart),
+        );
         runtime.spawn(monitor::run(health.clone(), differences, clients.clone(), stop.clone(), if_lost));
         info!(
             protocol = definition.name,
@@ -153,12 +163,14 @@ impl ServedNode {
             "listening"
         );
         // It does not run if the first burst ends the node.
-        runtime.spawn(async move { on_start(addresses, health) });
+        let announcing = runtime.spawn(async move { on_start(addresses, health) });
 
         let start = Start { incarnation, ..start(&secure, identity.cluster, node, &endpoint, &devices) };
         let mut ports = Ports { endpoint, devices, clients, stop };
         let ended = drive(&secure, &mut process, start, &mut ports, &mut tap).await;
+        announcing.cancel();
         tap.finish(&ended);
+        files.flush(&runtime).await;
         check_accepted()?;
         if let Some(why) = &process.hosted.borrow().refusal {
             return Err(ExitError::usage(why));

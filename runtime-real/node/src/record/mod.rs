@@ -15,7 +15,9 @@ pub use tape::Tape;
 pub use watched::WatchedRecorder;
 pub(crate) use watched::delay_crashes;
 
+use crate::directory::is_empty;
 use crate::exit_error::ExitError;
+use crate::file_writer::FileWriter;
 use crate::size;
 use clap::Args;
 use recordings::RecordingDirectory;
@@ -65,24 +67,24 @@ impl RecordOptions {
 
     /// Returns the directory, if it already has files.
     pub fn used_directory(&self) -> Option<&PathBuf> {
-        self.directory
-            .as_ref()
-            .filter(|directory| directory.read_dir().is_ok_and(|mut files| files.next().is_some()))
+        self.directory.as_ref().filter(|directory| is_empty(directory).is_ok_and(|is_empty| !is_empty))
     }
 
     /// Begins the next recording of `node`, if the options ask for one.
     ///
     /// # Errors
     /// The directory cannot be used.
-    pub fn begin(&self, node: NodeId) -> Result<Option<Tape>, ExitError> {
-        let tape = |directory| RecordingDirectory::open(directory, node, self.limit).and_then(Tape::begin);
-        match self.directory.as_deref().map(tape) {
+    pub async fn begin(&self, node: NodeId, files: &FileWriter) -> Result<Option<Tape>, ExitError> {
+        let Some(directory) = self.directory.clone() else { return Ok(None) };
+        let limit = self.limit;
+        match files.run(move || RecordingDirectory::open(&directory, node, limit).and_then(Tape::begin)).await
+        {
             // The replica restarted itself, so there is no operator who could name another directory.
-            Some(Err(why)) if renew::is_again() => {
+            Err(why) if renew::is_again() => {
                 warn!("the replica runs without a recording: {why}");
                 Ok(None)
             }
-            tape => tape.transpose(),
+            tape => tape.map(Some),
         }
     }
 
