@@ -222,7 +222,7 @@ async fn node(
         runtime: runtime.clone(),
         replicas,
         mesh: endpoint.watch(),
-        diagnostics: assembly.diagnostics(me, &endpoint),
+        diagnostics: assembly.diagnostics(me, &endpoint, &options.data),
         means,
         identity: identity.clone(),
         roster: roster.clone(),

@@ -134,7 +134,7 @@ impl ServedNode {
             node,
             &process,
             endpoint.watch(),
-            server.diagnostics(me, &endpoint),
+            server.diagnostics(me, &endpoint, data),
             &front_end.connections,
             &tap,
             has_admin_password,

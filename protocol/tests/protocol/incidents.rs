@@ -56,6 +56,20 @@ fn no_record_is_written_before_its_types() {
 }
 
 #[test]
+fn a_node_whose_files_are_gone_allows_no_restart() {
+    let site = Site::new();
+    let node = site.serve_build("beacon", 0, METRICS);
+    let address = &when_ready(&node);
+    client(&site).call(&only_member(1)).unwrap();
+    let journal = site.path("tally-data/node-0/journal");
+    fs::rename(&journal, site.path("elsewhere")).unwrap();
+    wait_until_has(address, "/stoppable", "journal is not accessible");
+    assert_eq!(get(address, "/readyz"), "200 ready\n");
+    fs::rename(site.path("elsewhere"), journal).unwrap();
+    wait_until_has(address, "/stoppable", "200 stoppable");
+}
+
+#[test]
 fn a_new_file_system_counts_as_empty() {
     let site = Site::new();
     fs::create_dir_all(site.path("tally-data/node-0/lost+found")).unwrap();

@@ -20,6 +20,7 @@ use seedfast_runtime::runtime::{Listener, Membership, Runtime, Task};
 use seedfast_runtime::transport::{Identification, Mesh};
 use seedfast_runtime_real::{RealRuntime, RealTask, keep_freed_memory, open_more_files};
 use std::cell::Cell;
+use std::path::Path;
 use std::pin::Pin;
 use std::rc::Rc;
 use tracing::info;
@@ -166,10 +167,22 @@ impl ServerAssembly {
     }
 
     /// Returns the diagnostics of the ports that are open.
-    pub fn diagnostics(&self, me: &ClusterMember, mesh: &Mesh<SecureRuntime>) -> NodeDiagnostics {
+    pub fn diagnostics(
+        &self,
+        me: &ClusterMember,
+        mesh: &Mesh<SecureRuntime>,
+        data: &Path,
+    ) -> NodeDiagnostics {
         let requested = self.flags.listen_peers.as_ref().unwrap_or(&me.peers).clone();
         let peer_port = BoundPort { requested, bound: mesh.address().to_owned() };
-        NodeDiagnostics::new(&self.secure, mesh.watch(), &me.peers.host, peer_port, self.client_ports.clone())
+        NodeDiagnostics::new(
+            &self.secure,
+            mesh.watch(),
+            &me.peers.host,
+            peer_port,
+            self.client_ports.clone(),
+            data,
+        )
     }
 
     /// Serves each client of a port in its own task, until the shutdown.

@@ -1,6 +1,7 @@
 //! What a node can find out about its ports and certificates, for the log, the status and the metrics of every server.
 
 use crate::cluster::HostPort;
+use crate::restart_probe::RestartProbe;
 use crate::security::{Audience, SecureRuntime};
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
@@ -10,6 +11,7 @@ use seedfast_runtime::transport::{MeshView, Refused};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::time::UNIX_EPOCH;
 use tracing::warn;
 
@@ -59,6 +61,7 @@ pub struct NodeDiagnostics {
     host: String,
     peer_port: BoundPort,
     client_ports: Vec<BoundPort>,
+    probe: RestartProbe,
     started: Instant,
     members: Cell<PeerSet>,
     /// The peers that have connected to this node since its start.
@@ -74,13 +77,16 @@ impl NodeDiagnostics {
         host: &str,
         peer_port: BoundPort,
         client_ports: Vec<BoundPort>,
+        data: &Path,
     ) -> Self {
+        let addresses = client_ports.iter().chain([&peer_port]).map(|port| port.requested.clone()).collect();
         NodeDiagnostics {
             secure: secure.clone(),
             mesh,
             host: host.to_owned(),
             peer_port,
             client_ports,
+            probe: RestartProbe::start(data, addresses),
             started: secure.now().monotonic,
             members: Cell::default(),
             arrived: Cell::default(),
@@ -126,18 +132,21 @@ impl NodeDiagnostics {
         let mut warnings = Vec::new();
         warnings.extend(self.loopback_warning());
         warnings.extend(credentials.certificates().iter().filter_map(|dates| dates.warning(now)));
-        warnings.extend(
-            credentials.reload_failure().map(|why| format!("a restart would fail: {}", one_line(&why))),
-        );
+        warnings.extend(self.restart_obstacle());
         // Both ports may have the same certificate.
         warnings.dedup();
         warnings
     }
 
-    /// Checks that a start would accept the certificates and passwords that are in the files now.
+    fn restart_obstacle(&self) -> Option<String> {
+        let why = self.secure.credentials.reload_failure().or_else(|| self.probe.obstacle())?;
+        Some(format!("a restart would fail: {}", one_line(&why)))
+    }
+
+    /// Checks that a start would find its data and its addresses, and accept the credentials that are in the files now.
     pub fn check_restart(&self) -> Result<(), String> {
-        if let Some(why) = self.secure.credentials.reload_failure() {
-            return Err(format!("a restart would fail: {}", one_line(&why)));
+        if let Some(obstacle) = self.restart_obstacle() {
+            return Err(obstacle);
         }
         let restarted = unix_seconds() + RESTART_SECONDS;
         let certificates = self.secure.credentials.certificates();
