@@ -10,9 +10,11 @@ use crate::outbox::Outbox;
 use crate::runtime::clients::{Clients, Connection, Limits};
 use crate::runtime::drive::Stop;
 pub use crate::transport::journals::supersedes;
+pub use crate::transport::mesh::claims::{PeerScreen, PeerVerdict, ScreenedPeer, conflicts, screen_peers};
 pub use crate::transport::mesh::directory::{MeshControl, PeerDirectory, open_without_registry};
 pub use crate::transport::mesh::failure::{DialFailure, last_dial};
 pub use crate::transport::mesh::{check_announcements, queue_overflows, report_queues};
+pub use crate::transport::registry::recorded_journals;
 
 /// Returns the limits under which the resident memory for clients stays within `limits.total`. The rest is for what is
 /// not counted: spare capacity, the allocator's gaps, and connections that are being closed.

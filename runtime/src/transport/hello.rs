@@ -11,6 +11,7 @@
 //! nodes do not identify their journal, so a reformatted one would go undetected.
 //!
 //! Version 3 has the same bytes. It states that the sender keeps refused commands refused, as releases do since 0.1.3.
+//! Version 4 adds claims (`mesh::claims`). Only a mesh that screens its peers states it.
 
 use super::Refused;
 use crate::checksum::xxh3_64_with_seed;
@@ -20,7 +21,7 @@ use alloc::vec::Vec;
 
 /// Length of a hello in bytes.
 pub const HELLO: usize = 48;
-/// The newest version of the transport that this build supports.
+/// The newest version of the transport that every mesh of this build supports.
 pub const VERSION: u16 = 3;
 /// The oldest version of the transport that this build supports.
 pub const OLDEST: u16 = 2;

@@ -23,7 +23,7 @@ mod outgoing;
 #[cfg(test)]
 mod properties;
 mod refused;
-mod registry;
+pub(crate) mod registry;
 
 pub use crate::compat::names::transport::*;
 #[doc(hidden)]

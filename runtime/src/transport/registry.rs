@@ -79,6 +79,15 @@ fn decode(cluster: ClusterId, bytes: &[u8]) -> RegistryCopy {
     fields().unwrap_or(RegistryCopy::Damaged)
 }
 
+/// Returns the journals that the contents of a registry's device record. If both copies are damaged, there are none.
+pub fn recorded_journals(cluster: ClusterId, device: &[u8]) -> [Option<JournalId>; MAX_NODES] {
+    let copies = device.chunks(COPY as usize).take(2).filter_map(|bytes| match decode(cluster, bytes) {
+        RegistryCopy::Whole { generation, recorded } => Some((generation, recorded)),
+        RegistryCopy::Empty | RegistryCopy::Damaged => None,
+    });
+    copies.max_by_key(|(generation, _)| *generation).map_or([None; MAX_NODES], |(_, recorded)| *recorded)
+}
+
 /// The device with the record of the peers' journals.
 pub(super) struct Registry<D> {
     device: D,

@@ -2,7 +2,7 @@
 
 use super::link::{before, encode_hello, read_hello};
 use super::records::{admit, heed};
-use super::{SharedMesh, directory};
+use super::{SharedMesh, claims, directory};
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream, Task, accept, read};
 use crate::time::Duration;
@@ -63,6 +63,10 @@ async fn handshake<R: Runtime>(
     let from = theirs.from;
     let (mine, mut bytes) = encode_hello(shared, from);
     stream.write(&mut bytes);
+    if let Err(why) = claims::screen(shared, stream, (theirs, journals), false, deadline).await? {
+        let _ = before(shared, deadline, poll_fn(|cx| stream.poll_flush(cx))).await;
+        return Some(Err(why));
+    }
     if directory::is_exchange(shared, &theirs) {
         before(shared, deadline, directory::reply(shared, stream, (mine, theirs), journals)).await;
         return None;

@@ -5,9 +5,9 @@
 //! hellos, each end sends one frame.
 
 use super::link::{self, before, encode_hello, read_hello};
-use super::records::{admit, heed, record_successor};
+use super::records::{admit, heed, record, record_successor};
 use super::state::{ANNOUNCEMENT, LinkState, MeshState, Peer};
-use super::{Limits, Mesh, MeshView, SharedMesh};
+use super::{Limits, Mesh, MeshView, SharedMesh, claims};
 use crate::buffer::{Buffer, Pool};
 use crate::id::{MAX_NODES, NodeId, PeerSet};
 use crate::runtime::{Error, Membership, Runtime, Stream, read, remember, write_all};
@@ -99,6 +99,13 @@ impl<R: Runtime> MeshControl<R> {
         record_successor(&self.0, node, journal);
     }
 
+    /// Records the journal of a peer in place of any other.
+    pub fn replace_journal(&self, node: NodeId, journal: JournalId) {
+        if self.journal_of(node) != Some(journal) {
+            record(&self.0, node, journal);
+        }
+    }
+
     /// Keeps connecting to these peers. Any other is connected to again only when it connects, or when a frame waits.
     pub fn set_members(&self, members: PeerSet) {
         let mut state = self.0.state.borrow_mut();
@@ -121,6 +128,7 @@ impl<R: Runtime> MeshControl<R> {
             marked.extend_from_slice(&usual[HELLO..]);
             stream.write(&mut marked);
             let (theirs, journals) = read_hello(&mut stream).await?.ok()?;
+            claims::screen(shared, &mut stream, (theirs, journals), true, deadline).await?.ok()?;
             mine.agree(&theirs).ok()?;
             heed(shared, node, journals?).ok()?;
             admit(shared, node, journals?.own, deadline).await.ok()?;

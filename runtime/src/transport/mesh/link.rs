@@ -3,7 +3,7 @@
 use super::failure::{DialFailure, fail};
 use super::records::{admit, heed};
 use super::state::{ANNOUNCEMENT, LinkState};
-use super::{SharedMesh, directory, removal};
+use super::{SharedMesh, claims, directory, removal};
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream, read, remember};
 use crate::time::{Duration, Instant};
@@ -80,7 +80,7 @@ async fn unless<T>(future: impl Future<Output = T>, end: impl Future<Output = ()
 }
 
 /// Reads exactly `length` bytes; `None` if the stream ended first.
-async fn exactly(stream: &mut impl Stream, length: usize) -> Option<Vec<u8>> {
+pub(super) async fn exactly(stream: &mut impl Stream, length: usize) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(length);
     while bytes.len() < length {
         let missing = length - bytes.len();
@@ -109,8 +109,11 @@ pub(super) async fn read_hello(
 
 /// Encodes this node's hello and journals for a stream from or to `node`.
 pub(super) fn encode_hello<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> (Hello, Vec<u8>) {
-    let hello = Hello::new(shared.cluster, shared.me, node, shared.limits.frame);
+    let mut hello = Hello::new(shared.cluster, shared.me, node, shared.limits.frame);
     let state = shared.state.borrow();
+    if state.claims.is_some() {
+        hello.versions.0 = claims::CLAIMS_VERSION;
+    }
     let journals = Journals {
         own: shared.journal,
         recorded: state.records.of(node),
@@ -138,7 +141,12 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, address: &str) -
         None => return fail(shared, node, DialFailure::HelloTimeout),
     };
     let agreed = match theirs {
-        Ok((theirs, journals)) => mine.agree(&theirs).map(|_| (theirs, journals)),
+        Ok(theirs) => {
+            let Some(screened) = claims::screen(shared, &mut stream, theirs, true, deadline).await else {
+                return fail(shared, node, DialFailure::Closed);
+            };
+            screened.and(mine.agree(&theirs.0)).map(|_| theirs)
+        }
         Err(why) => Err(why),
     };
     let admitted = match agreed {

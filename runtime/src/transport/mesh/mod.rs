@@ -2,9 +2,11 @@
 //!
 //! One task per peer maintains a stream to it (`link`), one accepts streams (`arrival`), one per accepted stream
 //! reads it, one records the peers' journals (`records`), and one for each removed node reports the removal at its
-//! address (`removal`). The tasks and the endpoint share one state, which is never borrowed across an `await`.
+//! address (`removal`). Before a stream carries frames, both ends may
+//! be screened (`claims`). The tasks and the endpoint share one state, which is never borrowed across an `await`.
 
 mod arrival;
+pub(crate) mod claims;
 pub(crate) mod directory;
 pub(crate) mod failure;
 mod link;
@@ -373,6 +375,7 @@ impl<R: Runtime> Drop for Mesh<R> {
     fn drop(&mut self) {
         // The host has a handle of the mesh, so the two would keep each other.
         let _directory = self.shared.state.borrow_mut().directory.take();
+        let _claims = self.shared.state.borrow_mut().claims.take();
         let mut ended = core::mem::take(&mut self.tasks);
         for node in PeerSet::first(MAX_NODES).iter() {
             ended.extend(self.shared.state.borrow_mut().forget(node));

@@ -159,16 +159,21 @@ pub(super) fn record_successor<R: Runtime>(
     node: NodeId,
     journal: JournalId,
 ) -> JournalId {
-    let mut state = shared.state.borrow_mut();
-    if let Some(recorded) = state.records.of(node).filter(|recorded| !supersedes(journal, *recorded)) {
+    let recorded = shared.state.borrow().records.of(node);
+    if let Some(recorded) = recorded.filter(|recorded| !supersedes(journal, *recorded)) {
         return recorded;
     }
+    record(shared, node, journal);
+    journal
+}
+
+pub(super) fn record<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, journal: JournalId) {
+    let mut state = shared.state.borrow_mut();
     state.records.see(node, journal);
     // A process may still run on the former journal. It is refused when it connects again.
     let ended = state.remove_arrivals(|arrival| arrival.from == Some(node));
     drop(state);
     ended.into_iter().for_each(Task::cancel);
-    journal
 }
 
 /// Admits `node` with this journal once the journal is recorded durably. So for every value decided with the node's

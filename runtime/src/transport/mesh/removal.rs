@@ -1,8 +1,8 @@
 //! Reports to a removed node that it was removed. Founders that are formatted again have only each other's addresses,
 //! and would otherwise elect a leader of an empty state there.
 
-use super::SharedMesh;
 use super::link::{before, encode_hello, read_hello};
+use super::{SharedMesh, claims};
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream};
 use crate::time::Duration;
@@ -32,5 +32,9 @@ pub(super) async fn report<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, add
     let (mine, mut bytes) = encode_hello(shared, node);
     stream.write(&mut bytes);
     let reply = before(shared, deadline, read_hello(&mut stream)).await??;
+    if let Ok((theirs, _)) = &reply {
+        // The receiver acts on the report only after the claim of this node.
+        let _ = before(shared, deadline, claims::trade(shared, &mut stream, theirs)).await;
+    }
     Some(reply.is_ok_and(|(theirs, _)| mine.agree(&theirs).is_ok()))
 }

@@ -1,5 +1,6 @@
 //! The state of a mesh: its peers, the incoming streams, and the inputs that wait for the process.
 
+use super::claims::ClaimState;
 use super::directory::DirectoryState;
 use super::failure::DialFailure;
 use super::records::KnownJournals;
@@ -60,6 +61,7 @@ pub(super) struct MeshState<R: Runtime> {
     /// The nodes that were removed from the cluster.
     pub(super) removed: PeerSet,
     pub(super) directory: Option<DirectoryState>,
+    pub(super) claims: Option<Box<ClaimState>>,
 }
 
 pub(super) struct Peer<R: Runtime> {
@@ -149,6 +151,7 @@ impl<R: Runtime> MeshState<R> {
             overflows: (0, NodeId(0)),
             removed: PeerSet::EMPTY,
             directory: None,
+            claims: None,
             peers: Vec::new(),
             arrivals: Vec::new(),
             next_arrival: 0,
