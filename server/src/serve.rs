@@ -34,6 +34,7 @@ use seedfast_kv::server::{self, RespService, Settings};
 use seedfast_kv::slot_map::GroupSlots;
 use seedfast_node::__private::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
 use seedfast_node::__private::listeners::{PROBATION, admit, resident_limits};
+use seedfast_node::__private::screen::{ScreenedReplica, screen_replicas};
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -177,7 +178,15 @@ async fn node(
     for address in native_addresses(&options, identity.groups)? {
         native.push(assembly.listen("native clients", &address).await?);
     }
+    let screened = ScreenedReplica {
+        cluster: identity.cluster,
+        node: *id,
+        journal: identification.journal,
+        founders: identity.members.voters(),
+        data: data.clone(),
+    };
     let mut endpoint = assembly.open_ports(identity.cluster, me, &given, identification).await?;
+    screen_replicas(&secure, &endpoint, &files, screened, &me.peers.to_string());
     endpoint.pin(given.iter().map(|member| member.node).collect());
     let has_moved = options.peer.iter().any(|peer| peer.node == *id);
     endpoint.announce(&roster::announcement(me, has_moved, options.server.listen.as_ref()));

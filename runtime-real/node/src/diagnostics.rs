@@ -4,7 +4,7 @@ use crate::cluster::HostPort;
 use crate::security::{Audience, SecureRuntime};
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
-use seedfast_runtime::__private::{DialFailure, last_dial};
+use seedfast_runtime::__private::{DialFailure, conflicts, last_dial};
 use seedfast_runtime::runtime::{Error, Runtime};
 use seedfast_runtime::transport::{MeshView, Refused};
 use std::cell::{Cell, RefCell};
@@ -131,6 +131,7 @@ impl NodeDiagnostics {
         );
         // Both ports may have the same certificate.
         warnings.dedup();
+        warnings.extend(conflicts(&self.mesh).iter().map(|conflict| one_line(conflict)));
         warnings
     }
 
@@ -158,6 +159,12 @@ impl NodeDiagnostics {
             labels: Vec::new(),
             value: self.loopback_warning().is_some().into(),
         }];
+        gauges.push(DiagnosticGauge {
+            name: "identity_conflicts",
+            help: "Peers that are being refused for their installation or generation, or as duplicates.",
+            labels: Vec::new(),
+            value: conflicts(&self.mesh).len() as u64,
+        });
         gauges.extend(self.unreachable_peers().iter().map(|peer| DiagnosticGauge {
             name: "peer_unreachable",
             help: "Present while connections to that member fail, with the cause.",

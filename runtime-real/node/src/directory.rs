@@ -18,7 +18,7 @@ use tracing::{info, warn};
 pub const JOURNAL: &str = "journal";
 /// The name of the file that records the serials of the peers. A peer with another serial has lost its data, and is
 /// refused.
-const PEERS: &str = "peers";
+pub const PEERS: &str = "peers";
 /// The size of a journal is a multiple of this number of bytes, so that it consists of whole blocks on every device.
 const GRAIN: u64 = 4096;
 

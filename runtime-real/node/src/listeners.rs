@@ -186,6 +186,8 @@ impl LoggedRefusals {
         is_notable: impl Fn(Refused) -> bool,
     ) -> Option<Refused> {
         let is_new = std::mem::replace(&mut self.count, counts.refused) < counts.refused;
+        // A conflict has a warning of its own, which names both sides.
+        let is_notable = |why| !matches!(why, Refused::Conflict(_)) && is_notable(why);
         let why = counts.last_refused.filter(|why| is_new && is_notable(*why))?;
         self.recent.retain(|(_, at)| now < *at + REPEAT);
         if self.recent.iter().any(|(known, _)| *known == why) {
