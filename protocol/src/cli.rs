@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-const SERVE_COMMANDS: &[&str] = &["local", "format", "serve", "call", "status", "grow"];
+const SERVE_COMMANDS: &[&str] = &["local", "format", "serve", "call", "status", "grow", "restore"];
 const SIM_COMMANDS: &[&str] =
     &["run", "explore", "merge", "replay", "shrink", "show", "play", "why", "fixed", "keep", "scenarios"];
 
@@ -23,6 +23,8 @@ const EXAMPLES: &[&str] = &[
     "format --id 0 --cluster 0=a:7300,1=b:7300,2=c:7300 --data data",
     "serve --id 0",
     "serve --data data --peer-secret-file secret --password-file passwords",
+    "restore --from backup --found after-the-fire --data data",
+    "restore --from-one survivor --found rescued --id 0 --cluster 0=a:7300,1=b:7300,2=d:7300 --data data",
     "status",
     "status --cluster 0=a:7300 --password-file passwords --json",
     "replay NAME 7 --verbose",

@@ -19,6 +19,8 @@ pub struct NodeConfig {
     pub nodes: PeerSet,
     /// How this node's device came into the cluster. It is the same in all incarnations on that device.
     pub origin: NodeOrigin,
+    /// The latest restore that has founded the cluster again with this device. It is the same in all incarnations.
+    pub refounding: Option<Refounding>,
     pub(crate) settings: BTreeMap<String, u64>,
     /// Whether the node sends through the transport, which is the case outside of the fast world.
     pub(crate) has_transport: bool,
@@ -36,6 +38,20 @@ pub enum NodeOrigin {
     /// It replaces a lost device of this id, so the node may have made promises of which it has no record. Only a
     /// protocol that [recovers lost data](crate::Protocol::recovers_lost_data) has such nodes.
     LostData,
+}
+
+/// A restore from one directory, for a protocol that [supports it](crate::Protocol::founds_again).
+///
+/// Every founder then begins with the same log, that of `source`. The members are [`NodeConfig::nodes`], whatever that
+/// log states, and their ids have no relation to former ones. Nodes that join later start empty, and get no such value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Refounding {
+    /// It is at least 1, and above that of every earlier refounding of this log. Store it together with the new members,
+    /// so that a restart does not apply them again.
+    pub number: u64,
+    /// The id of the node that wrote the log.
+    pub source: NodeId,
 }
 
 impl NodeConfig {
@@ -138,7 +154,10 @@ pub(crate) struct ProtocolDefinition {
     pub(crate) is_administrative: fn(&[u8]) -> bool,
     pub(crate) changes_members: bool,
     pub(crate) recovers_lost_data: bool,
+    pub(crate) founds_again: bool,
     pub(crate) messaging: Messaging,
+    #[cfg(feature = "sim")]
+    pub(crate) intruders: Option<crate::simulation::IntruderPlan>,
 }
 
 impl ProtocolDefinition {

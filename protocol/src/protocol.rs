@@ -47,7 +47,10 @@ impl<S: TypedService> Protocol<S> {
             is_administrative: seedfast_typed::__private::is_administrative::<S>,
             changes_members: false,
             recovers_lost_data: false,
+            founds_again: false,
             messaging: Messaging::default(),
+            #[cfg(feature = "sim")]
+            intruders: None,
         };
         Protocol {
             definition,
@@ -122,6 +125,13 @@ impl<S: TypedService> Protocol<S> {
     /// the others. Its origin is then [`LostData`](crate::NodeOrigin::LostData). By default, its peers refuse it.
     pub fn recovers_lost_data(mut self) -> Self {
         self.definition.recovers_lost_data = true;
+        self
+    }
+
+    /// Declares that the log of one node is enough to found the cluster again, with any members. `restore --from-one` then
+    /// gives a copy of it to each new founder, which gets a [`Refounding`](crate::Refounding) in its `NodeConfig`.
+    pub fn founds_again(mut self) -> Self {
+        self.definition.founds_again = true;
         self
     }
 

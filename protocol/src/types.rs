@@ -98,6 +98,7 @@ fn stored_shapes(definition: &ProtocolDefinition, node: NodeId) -> TypeShapes {
     let nodes = PeerSet::first(definition.size());
     let config = NodeConfig {
         origin: NodeOrigin::Founder,
+        refounding: None,
         node,
         nodes,
         settings: definition.default_settings(),

@@ -7,6 +7,7 @@ use super::{CallError, ClientCore};
 use crate::retry::AttemptFailure::{self, InDoubt, NotExecuted};
 use crate::retry::RequestAttempts;
 use crate::stack::FORBIDDEN_REQUEST;
+use crate::stack::lineage::ClusterLineage;
 use crate::types::ADVICE;
 use seedfast_boundary::{BufferMut, NodeId, PeerSet};
 use seedfast_typed::__private::{MALFORMED_REQUEST, MAX_REQUEST};
@@ -239,6 +240,9 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         loop {
             let received = connection.receive(until).await;
             self.core.routes().learn_from(connection);
+            if !self.core.routes().is_current(connection) {
+                return Err(FailedAttempt::transient(InDoubt, "its cluster has been restored since".into()));
+            }
             let bytes = match received {
                 Err(error) if connection::is_timeout(&error) => return Ok(None),
                 received => received.map_err(FailedAttempt::broken)?,
@@ -294,14 +298,15 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         match connection.introduction.take() {
             // A node that has taken over the address still leads to the members.
             Some(found) if node == expected || found.book.is_some() => {
-                self.admit(&SurveyReply { expected, node, found }, deadline).await?
+                connection.restores = self.admit(&SurveyReply { expected, node, found }, deadline).await?
             }
             None if matches!(self.core.routes().expected, ExpectedCluster::Named(_)) => {
                 return Err(ConnectFailure::Rejected(
                     "it runs Seedfast 0.1.5, which states no name: upgrade it".into(),
                 ));
             }
-            _ => {}
+            None => self.core.routes().follow(&ClusterLineage::unstated())?,
+            Some(_) => {}
         }
         if node != expected {
             return Err(ConnectFailure::Rejected(format!(
@@ -312,29 +317,32 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         Ok(connection)
     }
 
-    /// Checks the cluster and the types of a node, and takes its book.
-    async fn admit(&mut self, reply: &SurveyReply, deadline: Instant) -> Result<(), ConnectFailure> {
+    /// Checks the cluster and the types of a node, and takes its book. Returns the number of restores that were followed.
+    async fn admit(&mut self, reply: &SurveyReply, deadline: Instant) -> Result<usize, ConnectFailure> {
         let (core, found) = (self.core, &reply.found);
         let expected = core.routes().expected.clone();
         if let ExpectedCluster::Listed(list) = expected {
-            let Some(cluster) = identify::<T>(&list, reply, &core.dialer, deadline).await else {
+            let Some(chosen) = identify::<T>(&list, reply, &core.dialer, deadline).await else {
                 // More nodes may respond at the next attempt.
                 return Err(ConnectFailure::Unreachable(format!(
                     "it seems to belong to {found}: correct the list, or give the cluster's name"
                 )));
             };
             // A concurrent call may have decided meanwhile.
-            if let undecided @ ExpectedCluster::Listed(_) = &mut core.routes().expected {
-                *undecided = ExpectedCluster::Known(cluster);
+            let mut routes = core.routes();
+            if matches!(routes.expected, ExpectedCluster::Listed(_)) {
+                routes.expected = ExpectedCluster::Known(chosen.cluster);
+                routes.follow(&chosen.lineage)?;
             }
         }
         let mut routes = core.routes();
         if !routes.expected.admit(found) {
             return Err(ConnectFailure::Rejected(format!("it belongs to {found}: check the address")));
         }
+        routes.follow(&found.lineage)?;
         routes.learn(found);
         match core.shapes.compare(&found.shapes) {
-            Ok(_) => Ok(()),
+            Ok(_) => Ok(routes.lineage.restores()),
             Err(difference) => {
                 Err(ConnectFailure::Rejected(format!("it has other types ({difference}): {ADVICE}")))
             }

@@ -38,6 +38,8 @@ pub(super) struct NodeConnection<T> {
     cipher: ClientCipher,
     /// The node that the greeting named.
     pub(super) node: NodeId,
+    /// The number of restores that the client had followed when it admitted the node.
+    pub(super) restores: usize,
     /// The latest introduction, until the client takes it. A node of 0.1.5 sends none.
     pub(super) introduction: Option<NodeIntroduction>,
     received: Vec<u8>,
@@ -114,6 +116,7 @@ impl NodeDialer {
             slot: None,
             cipher: ClientCipher::new(&self.access, address)?,
             node: NodeId(0),
+            restores: 0,
             introduction: None,
             received: Vec::new(),
             sequence: 0,
@@ -181,6 +184,7 @@ impl NodeDialer {
 }
 
 /// The introduction that `node` sent from the address of `expected`.
+#[derive(Clone)]
 pub(crate) struct SurveyReply {
     pub(crate) expected: NodeId,
     pub(crate) node: NodeId,

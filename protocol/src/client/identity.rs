@@ -8,6 +8,7 @@ use super::socket::ClientSocket;
 use crate::serve::introduction::NodeIntroduction;
 use crate::serve::members::member_at;
 use crate::stack::book::ClusterBook;
+use crate::stack::lineage::LineageRelation;
 use seedfast_boundary::{ClusterId, NodeId};
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use std::time::Instant;
@@ -63,22 +64,19 @@ fn fit_book(list: &Cluster, reply: &SurveyReply, book: &ClusterBook) -> ListFit 
     fit(list, reply.expected, &nodes)
 }
 
-fn rate(list: &Cluster, reply: &SurveyReply) -> (ClusterId, ListFit) {
+fn rate(list: &Cluster, reply: &SurveyReply) -> ListFit {
     let fit = match &reply.found.book {
         Some(book) => fit_book(list, reply, book),
         None => fit(list, reply.expected, &reply.found.founders),
     };
     // Another node counts only if it is the successor at that address.
-    (
-        reply.found.cluster,
-        if reply.node == reply.expected || fit == ListFit::Equal { fit } else { ListFit::Foreign },
-    )
+    if reply.node == reply.expected || fit == ListFit::Equal { fit } else { ListFit::Foreign }
 }
 
 /// Returns the cluster that the replies of some of the `listed` nodes show, and whether further ones can be skipped.
-fn choose(replies: &[(ClusterId, ListFit)], listed: usize) -> Option<(ClusterId, bool)> {
+fn choose<C: Copy + Eq>(replies: &[(C, ListFit)], listed: usize) -> Option<(C, bool)> {
     let candidates = || replies.iter().filter(|(_, fit)| *fit != ListFit::Foreign);
-    let rank = |&(cluster, fit): &(ClusterId, ListFit)| {
+    let rank = |&(cluster, fit): &(C, ListFit)| {
         (fit == ListFit::Equal, candidates().filter(|other| other.0 == cluster).count())
     };
     let best = candidates().max_by_key(|reply| (rank(reply), reply.1))?;
@@ -88,10 +86,37 @@ fn choose(replies: &[(ClusterId, ListFit)], listed: usize) -> Option<(ClusterId,
     (!is_tied && (fits || has_majority)).then_some((best.0, fits && has_majority))
 }
 
-/// Returns the cluster that a list stands for, given all of its nodes that have responded.
-pub(crate) fn listed_cluster(list: &Cluster, found: impl Iterator<Item = SurveyReply>) -> Option<ClusterId> {
-    let replies: Vec<_> = found.map(|reply| rate(list, &reply)).collect();
-    choose(&replies, list.replicas.len()).map(|(cluster, _)| cluster)
+/// Returns the index of a reply of the installation that a list stands for, and whether further replies can be skipped.
+fn choose_installation(list: &Cluster, replies: &[SurveyReply]) -> Option<(usize, bool)> {
+    let all = || replies.iter().map(|reply| &reply.found);
+    let rated = |reply: &SurveyReply| {
+        let own = &reply.found;
+        let is_rival =
+            |other: &NodeIntroduction| other.cluster == own.cluster && !other.has_same_installation(own);
+        // A founder that was formatted again does not count against the cluster that refuses it.
+        let is_outranked =
+            !own.lineage.is_formed && all().any(|other| is_rival(other) && other.lineage.is_formed);
+        let first = all().position(|other| other.has_same_installation(own)).filter(|_| !is_outranked)?;
+        Some((first, rate(list, reply)))
+    };
+    choose(&replies.iter().filter_map(rated).collect::<Vec<_>>(), list.replicas.len())
+}
+
+/// Returns a node of the cluster and the generation that a list stands for, given all of its nodes that have responded.
+pub(crate) fn listed_cluster<'a>(list: &Cluster, replies: &'a [SurveyReply]) -> Option<&'a NodeIntroduction> {
+    let (chosen, _) = choose_installation(list, replies)?;
+    Some(latest_generation(&replies[chosen].found, replies.iter().map(|reply| &reply.found)))
+}
+
+/// Returns a node of the latest generation of the installation of `first`. One that has formed goes before all others.
+pub(crate) fn latest_generation<'a>(
+    first: &'a NodeIntroduction,
+    others: impl Iterator<Item = &'a NodeIntroduction>,
+) -> &'a NodeIntroduction {
+    others.filter(|other| other.has_same_installation(first)).fold(first, |best, other| {
+        let is_later = best.lineage.relation(&other.lineage) == LineageRelation::LaterGeneration;
+        if (other.lineage.is_formed, is_later) > (best.lineage.is_formed, false) { other } else { best }
+    })
 }
 
 impl ExpectedCluster {
@@ -109,13 +134,13 @@ impl ExpectedCluster {
     }
 }
 
-/// Asks the other listed nodes after the first has replied, and returns the cluster that the list means.
+/// Asks the other listed nodes after the first has replied, and returns one of the cluster that the list means.
 pub(super) async fn identify<T: ClientSocket>(
     list: &Cluster,
     first: &SurveyReply,
     dialer: &NodeDialer,
     deadline: Instant,
-) -> Option<ClusterId> {
+) -> Option<NodeIntroduction> {
     // The request needs the other half.
     let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
     let others = list
@@ -124,13 +149,13 @@ pub(super) async fn identify<T: ClientSocket>(
         .filter(|member| member.node != first.expected)
         .map(|member| (member.node, member.clients.to_string()))
         .collect();
-    let mut replies = vec![rate(list, first)];
+    let mut replies = vec![first.clone()];
     let is_decided = |reply| {
-        replies.push(rate(list, &reply));
-        matches!(choose(&replies, list.replicas.len()), Some((_, true)))
+        replies.push(reply);
+        matches!(choose_installation(list, &replies), Some((_, true)))
     };
     dialer.survey::<T>(others, deadline, is_decided).await;
-    choose(&replies, list.replicas.len()).map(|(cluster, _)| cluster)
+    listed_cluster(list, &replies).cloned()
 }
 
 #[cfg(test)]
@@ -151,7 +176,7 @@ mod tests {
         let found = NodeIntroduction::decode(include_bytes!("../../tests/fixtures/introduction-1")).unwrap();
         let reply = SurveyReply { expected: NodeId(0), node: NodeId(0), found };
         let fits = ["0=a:7300,2=c:7300", "0=a:7300,1=b:7300,9=z:1", "0=a:7300,9=z:1", "0=a:7300,2=z:1"]
-            .map(|list| rate(&list.parse().unwrap(), &reply).1);
+            .map(|list| rate(&list.parse().unwrap(), &reply));
         assert_eq!(fits, [Equal, Equal, Foreign, Contradicting]);
     }
 

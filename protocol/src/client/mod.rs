@@ -1,13 +1,15 @@
 //! The clients with which applications call a protocol: a blocking one, and one for Tokio.
 //!
 //! They differ only in their `socket`. Each runs a `call` over `connection`s to the nodes of its `routes`, whose cluster
-//! `identity` decides. `budget` limits the number of connections.
+//! `identity` decides, and whose generation `lineage` follows.
+//! `budget` limits the number of connections.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
 
 mod budget;
 mod call;
 mod connection;
 mod identity;
+mod lineage;
 mod routes;
 mod socket;
 mod status;
@@ -17,7 +19,7 @@ mod tokio;
 #[cfg(feature = "tokio")]
 pub use self::tokio::TokioClient;
 pub(crate) use connection::{ConnectFailure, NodeDialer, SurveyReply};
-pub(crate) use identity::listed_cluster;
+pub(crate) use identity::{latest_generation, listed_cluster};
 pub(crate) use status::ask_for_status;
 
 use crate::retry::ATTEMPT_TIMEOUT;

@@ -1,18 +1,21 @@
 //! What a client keeps between calls: its cluster, the members with their addresses, and idle connections.
 
 use super::budget::{ConnectionBudget, ConnectionSlot};
-use super::connection::NodeConnection;
+use super::connection::{ConnectFailure, NodeConnection};
 use super::identity::ExpectedCluster;
+use super::lineage::FollowedLineage;
 use super::socket::ClientSocket;
 use crate::serve::introduction::NodeIntroduction;
 use crate::serve::members::member_at;
 use crate::stack::book::ClusterBook;
+use crate::stack::lineage::ClusterLineage;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_node::__private::cluster::Cluster;
 use std::collections::BTreeMap;
 
 pub(super) struct ClientRoutes<T> {
     pub(super) expected: ExpectedCluster,
+    pub(super) lineage: FollowedLineage,
     /// The node at which the next call begins.
     pub(super) next: NodeId,
     pub(super) list: Cluster,
@@ -31,6 +34,7 @@ impl<T: ClientSocket> ClientRoutes<T> {
     pub(super) fn new(list: Cluster, expected: ExpectedCluster) -> Self {
         ClientRoutes {
             expected,
+            lineage: FollowedLineage::default(),
             next: list.replicas[0].node,
             list,
             book: ClusterBook::default(),
@@ -45,6 +49,7 @@ impl<T: ClientSocket> ClientRoutes<T> {
         let ClientRoutes { next, internal, by_book, .. } = *self;
         ClientRoutes {
             expected: self.expected.clone(),
+            lineage: self.lineage.clone(),
             list: self.list.clone(),
             book: self.book.clone(),
             idle: BTreeMap::new(),
@@ -82,9 +87,26 @@ impl<T: ClientSocket> ClientRoutes<T> {
         self.by_book = if is_listed { self.by_book.with(node) } else { self.by_book.without(node) };
     }
 
+    /// Checks the installation and the generation of a node. After a restore, the former members and addresses are void.
+    pub(super) fn follow(&mut self, found: &ClusterLineage) -> Result<(), ConnectFailure> {
+        let restores = self.lineage.restores();
+        self.lineage.admit(found)?;
+        if self.lineage.restores() > restores {
+            self.book = ClusterBook::default();
+            self.by_book = PeerSet::EMPTY;
+            self.idle.clear();
+        }
+        Ok(())
+    }
+
+    /// Whether the node of a connection belongs to the generation that the client follows.
+    pub(super) fn is_current(&self, connection: &NodeConnection<T>) -> bool {
+        connection.restores == self.lineage.restores()
+    }
+
     /// Takes the book of an admitted node, and returns whether it had anything new.
     pub(super) fn learn(&mut self, found: &NodeIntroduction) -> bool {
-        let Some(book) = &found.book else { return false };
+        let (Ok(()), Some(book)) = (self.follow(&found.lineage), &found.book) else { return false };
         let former = self.book.clone();
         if self.book.entries.is_empty() {
             self.book = book.clone();
@@ -125,6 +147,9 @@ impl<T: ClientSocket> ClientRoutes<T> {
     }
 
     pub(super) fn keep_idle(&mut self, connection: NodeConnection<T>) {
+        if !self.is_current(&connection) {
+            return;
+        }
         self.idle.entry(connection.node).or_default().push(connection);
         // A burst of calls leaves many connections. The newest to each node stays, because it receives new members.
         for idle in self.idle.values_mut() {

@@ -5,6 +5,7 @@ use super::format::{ADAPTIVE_INTERVAL, CheckpointForm, format};
 use super::operations::JournalOperations;
 use super::recovery::{LogRecovery, StoredBytes};
 use super::writer::LogWriter;
+use seedfast_boundary::checksum::{xxh3_64, xxh3_64_with_seed};
 use seedfast_boundary::codec::Reader;
 use seedfast_boundary::{Buffer, ClusterId, DeviceId, Geometry, Incarnation, NodeId, Outbox, Start, Step};
 use seedfast_runtime::blocking::BlockingDevice;
@@ -44,6 +45,17 @@ impl OfflineLog {
         let metadata = recovery.metadata().clone();
         let (writer, stored) = recovery.finish(0);
         Ok(OfflineLog { metadata, stored, writer })
+    }
+
+    /// Makes the copies of this log belong to another node.
+    pub(crate) fn owned_by(mut self, node: NodeId) -> Self {
+        self.metadata.identity.node = node;
+        self
+    }
+
+    /// Returns a hash of the checkpoint and the records.
+    pub(crate) fn hash(&self) -> u64 {
+        xxh3_64_with_seed(&self.stored.records, xxh3_64(&self.stored.checkpoint))
     }
 
     /// Formats a blank device with the owner, the serial and the unit of this log, stores its contents there durably, and

@@ -1,6 +1,6 @@
 //! Creates a node as the header of its recording describes it.
 
-use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
+use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition, Refounding};
 use crate::simulation::host::lines::with_lines;
 use seedfast_campaign::panics::quietly;
 use seedfast_replay::__private::{RecordingFormat, RecordingOrigin, ReplaySubject};
@@ -22,6 +22,7 @@ impl RecordingFormat for ProtocolDefinition {
             incarnation,
             nodes,
             has_lost_data,
+            refounding,
             mut settings,
         } = header;
         if protocol != name {
@@ -46,7 +47,8 @@ impl RecordingFormat for ProtocolDefinition {
             false => NodeOrigin::Spare,
         };
         let recorded = if release == "0.1.5" { self.clone() } else { self.with_inner_kinds() };
-        let config = NodeConfig { origin, node, nodes, settings, has_transport: true };
+        let refounding = refounding.map(|(number, source)| Refounding { number, source });
+        let config = NodeConfig { origin, refounding, node, nodes, settings, has_transport: true };
         let process = quietly(|| with_lines(&mut || recorded.process(&config)))
             .map_err(|why| format!("its node cannot be created: {why}"))?;
         let origin = RecordingOrigin { cluster, node, incarnation, rows, warning: None, other_commit: None };

@@ -27,6 +27,7 @@ impl RecordingTap {
             incarnation: tape.number as u32,
             nodes,
             has_lost_data: config.origin == NodeOrigin::LostData,
+            refounding: config.refounding.map(|refounding| (refounding.number, refounding.source)),
             settings,
         };
         RecordingTap { recorder: Some(WatchedRecorder::new(&header.encode(), tape)), pending: Vec::new() }

@@ -6,19 +6,21 @@ use super::data::{NodeIdentity, replace_file};
 use super::introduction::NodeIntroduction;
 use super::members::{self, address_of, member_at};
 use super::options::ServeNodeArgs;
-use super::shapes;
+use super::{founding, incarnation, shapes};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::stack::book::ClusterBook;
-use crate::stack::{ClientFrontEnd, NodeRoster};
-use seedfast_boundary::NodeId;
+use crate::stack::{ClientFrontEnd, NodeRoster, NodeScreen, ScreenedNode};
+use seedfast_boundary::ClusterId;
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::file_writer::FileWriter;
 use seedfast_node::__private::identity::{IdentityFormat, UnusableIdentity, with_checksum};
+use seedfast_node::__private::screen::process_label;
 use seedfast_node::__private::security::SecureRuntime;
 use seedfast_runtime::transport::Mesh;
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::{fs, io};
 use tracing::{info, warn};
@@ -28,7 +30,7 @@ const FORMAT: IdentityFormat =
     IdentityFormat { title: "seedfast addresses", owner: "this program", newest: 1 };
 
 pub(super) struct KnownAddresses {
-    node: NodeId,
+    own: ScreenedNode,
     data: PathBuf,
     book: ClusterBook,
     introduction: NodeIntroduction,
@@ -47,9 +49,13 @@ impl KnownAddresses {
         members::check(definition, founders)?;
         identity.check(definition, data, options.id.unwrap_or(identity.node), founders)?;
         check_declared(definition, identity.origin())?;
-        let mut book = ClusterBook::of_founders(
-            founders.replicas.iter().map(|member| (member.node, address_of(member))),
-        );
+        if identity.refounding.is_some() && !definition.founds_again {
+            return Err(ExitError::usage(format!(
+                "{} was restored with --from-one, and this program does not declare `Protocol::founds_again`: start one that does",
+                data.display()
+            )));
+        }
+        let mut book = of_founders(founders);
         if has_book {
             book = stored_or(book, identity, data)?;
             let stored = book.clone();
@@ -62,16 +68,32 @@ impl KnownAddresses {
                 definition.name
             )));
         }
+        let own = ScreenedNode {
+            cluster: identity.cluster,
+            node: identity.node,
+            journal: identity.journal(),
+            founders: founders.voters(),
+            lineage: founding::load(identity, data)?,
+            // A restored directory continues the count of its backup.
+            has_started: !identity.is_restored && !incarnation::is_unused(data),
+            has_stored_book: has_book && data.join(FILE).exists(),
+        };
         let introduction = NodeIntroduction {
             cluster: identity.cluster,
             name: identity.name.clone(),
             founders: founders.clone(),
+            lineage: own.lineage.clone(),
             internal: founders.voters().and_not(definition.servers(founders.voters())),
             book: has_book.then(|| book.clone()),
             size: has_book.then_some(identity.size),
             shapes: (definition.client_shapes)(),
         };
-        Ok(KnownAddresses { node: identity.node, data: data.to_owned(), book, introduction })
+        Ok(KnownAddresses { own, data: data.to_owned(), book, introduction })
+    }
+
+    /// Returns the cluster id that this node states to its peers.
+    pub(super) fn transport_id(&self) -> ClusterId {
+        self.own.lineage.transport_id(self.own.cluster)
     }
 
     /// Returns all nodes, including this one and those that are no members.
@@ -79,7 +101,7 @@ impl KnownAddresses {
         Cluster { replicas: self.introduction.addresses(self.book.entries.keys().copied().collect()) }
     }
 
-    /// Keeps the transport, the clients and the file up to date from now on. The caller holds the lock of the journal,
+    /// Keeps the transport, the clients and the files up to date from now on. The caller holds the lock of the journal,
     /// and has not waited since it opened the transport.
     pub(super) fn attach(
         &self,
@@ -87,14 +109,15 @@ impl KnownAddresses {
         mesh: &Mesh<SecureRuntime>,
         front_end: &ClientFrontEnd,
         files: &FileWriter,
-    ) -> NodeRoster<SecureRuntime> {
+    ) -> (NodeRoster<SecureRuntime>, Rc<NodeScreen<SecureRuntime>>) {
         shapes::warn_if_untraceable(&self.introduction.shapes);
         front_end.introduce(&self.introduction.encode());
-        let front_end = front_end.clone();
         let store = store_in_background(files.clone(), self.data.clone());
-        let introduction = RefCell::new(self.introduction.clone());
-        let roster = NodeRoster::new(runtime, mesh, self.node, self.book.clone(), move |book| {
+        let shared = Rc::new((RefCell::new(self.introduction.clone()), front_end.clone()));
+        let of_roster = shared.clone();
+        let roster = NodeRoster::new(runtime, mesh, self.own.node, self.book.clone(), move |book| {
             store(book);
+            let (introduction, front_end) = &*of_roster;
             let mut introduction = introduction.borrow_mut();
             log_changes(&introduction.book.replace(book.clone()).unwrap_or_default(), book);
             front_end.introduce(&introduction.encode());
@@ -102,8 +125,20 @@ impl KnownAddresses {
         if self.introduction.book.is_some() {
             roster.share();
         }
-        roster
+        let label = process_label(self.book.entries[&self.own.node].peer_address(), &self.data);
+        let store = founding::store_in_background(files.clone(), self.data.clone(), self.own.journal.serial);
+        let screen = NodeScreen::attach(mesh, &roster, self.own.clone(), label, move |lineage| {
+            store(lineage);
+            let (introduction, front_end) = &*shared;
+            introduction.borrow_mut().lineage = lineage.clone();
+            front_end.introduce(&introduction.borrow().encode());
+        });
+        (roster, screen)
     }
+}
+
+pub(super) fn of_founders(founders: &Cluster) -> ClusterBook {
+    ClusterBook::of_founders(founders.replicas.iter().map(|member| (member.node, address_of(member))))
 }
 
 /// Checks that the protocol can have a node of this origin.
@@ -123,7 +158,11 @@ pub(super) fn check_declared(definition: &ProtocolDefinition, origin: NodeOrigin
 }
 
 /// Returns the stored book, or else the one with which the node was formatted.
-fn stored_or(mut book: ClusterBook, identity: &NodeIdentity, data: &Path) -> Result<ClusterBook, ExitError> {
+pub(super) fn stored_or(
+    mut book: ClusterBook,
+    identity: &NodeIdentity,
+    data: &Path,
+) -> Result<ClusterBook, ExitError> {
     let path = data.join(FILE);
     let unusable = |why: String| ExitError::usage(format!("{} {why}", path.display()));
     match fs::read(&path) {

@@ -2,13 +2,15 @@
 //! whose disk is lost or not mounted.
 //!
 //! `protocol/tests/fixtures/identity-1` shows the file `identity`. `name` is missing if the cluster has none. A node
-//! that was formatted for a running cluster has format 2, as in `identity-2-spare`.
+//! that was formatted for a running cluster has format 2, as in `identity-2-spare`. A node of a restored cluster has
+//! format 3, as in `identity-3`, so that release 0.1.6 refuses it.
 
 use super::members::{self, LOCAL_NAME};
 use super::options::{DeviceArgs, FormatNodeArgs};
-use super::{addresses, incarnation, join};
-use crate::definition::{NodeOrigin, ProtocolDefinition};
-use crate::stack::book::ClusterBook;
+use super::{addresses, founding, incarnation, join};
+use crate::definition::{NodeOrigin, ProtocolDefinition, Refounding};
+use crate::stack::book::{ClusterBook, parse_node};
+use crate::stack::lineage::{ClusterGeneration, ClusterLineage};
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
 use seedfast_node::__private::cluster::Cluster;
 use seedfast_node::__private::directory::{self, StorageKind};
@@ -23,7 +25,7 @@ use std::path::{Path, PathBuf};
 use twox_hash::XxHash3_128;
 
 const FORMAT: IdentityFormat =
-    IdentityFormat { title: "seedfast protocol data directory", owner: "this program", newest: 2 };
+    IdentityFormat { title: "seedfast protocol data directory", owner: "this program", newest: 3 };
 /// Minimum size of a device in bytes.
 const MIN_SIZE: u64 = 1 << 20;
 /// The words for origins in the file.
@@ -41,9 +43,9 @@ pub(super) fn if_lost(definition: &ProtocolDefinition) -> &'static str {
 }
 
 /// The owner of a data directory.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct NodeIdentity {
-    protocol: String,
+    pub(super) protocol: String,
     pub(super) cluster: ClusterId,
     pub(super) name: Option<String>,
     pub(super) node: NodeId,
@@ -55,6 +57,17 @@ pub(super) struct NodeIdentity {
     /// device.
     pub(super) serial: u64,
     pub(super) joined: Option<JoinedNode>,
+    /// It is `None` for a cluster that was never restored.
+    pub(super) generation: Option<ClusterGeneration>,
+    /// Whether `restore` has created this directory, so that it is a founder of its generation whatever its origin.
+    pub(super) is_restored: bool,
+    pub(super) refounding: Option<Refounding>,
+}
+
+/// What a node that is formatted for a running cluster takes from that.
+pub(super) struct InheritedState {
+    pub(super) book: ClusterBook,
+    pub(super) lineage: ClusterLineage,
 }
 
 /// How a node was formatted for a running cluster.
@@ -95,7 +108,7 @@ fn cluster_id(protocol: &str, name: Option<&str>, members: &Cluster) -> ClusterI
 /// Runs `format`, and returns the line to print.
 pub(super) fn format(definition: &ProtocolDefinition, options: &FormatNodeArgs) -> Result<String, ExitError> {
     let FormatNodeArgs { id, cluster, port, data, name, device, running } = options;
-    let (identity, book) = if running.origin() == NodeOrigin::Founder {
+    let (identity, inherited) = if running.origin() == NodeOrigin::Founder {
         let name = name.as_deref().or(cluster.is_none().then_some(LOCAL_NAME));
         let cluster = members::or_default(definition, cluster.as_ref(), *port)?;
         members::check(definition, &cluster)?;
@@ -105,11 +118,11 @@ pub(super) fn format(definition: &ProtocolDefinition, options: &FormatNodeArgs) 
         })?;
         (NodeIdentity::new(definition, name, &cluster, *id, device), None)
     } else {
-        let (identity, book) = join::prepare(definition, options)?;
-        (identity, Some(book))
+        let (identity, inherited) = join::prepare(definition, options)?;
+        (identity, Some(inherited))
     };
     let data = data.clone().unwrap_or_else(|| default_directory(definition, *id));
-    identity.create(definition, &data, book.as_ref())?;
+    identity.create(definition, &data, inherited.as_ref())?;
     Ok(format!(
         "{}: node {} of cluster {:032x}, with a device of {}",
         data.display(),
@@ -137,6 +150,9 @@ impl NodeIdentity {
             size: device.bytes(),
             serial: directory::draw_serial(),
             joined: None,
+            generation: None,
+            is_restored: false,
+            refounding: None,
         }
     }
 
@@ -146,7 +162,7 @@ impl NodeIdentity {
 
     /// Returns what identifies this formatting to the peers.
     pub(super) fn journal(&self) -> JournalId {
-        let is_replacement = self.origin() == NodeOrigin::LostData;
+        let is_replacement = self.origin() == NodeOrigin::LostData && !self.is_restored;
         JournalId {
             serial: self.serial,
             origin: if is_replacement { DeviceOrigin::Replacement } else { DeviceOrigin::Founding },
@@ -158,7 +174,7 @@ impl NodeIdentity {
         &self,
         definition: &ProtocolDefinition,
         data: &Path,
-        book: Option<&ClusterBook>,
+        inherited: Option<&InheritedState>,
     ) -> Result<(), ExitError> {
         let NodeIdentity { cluster, node, serial, media, size, .. } = *self;
         directory::check_size(size, MIN_SIZE)?;
@@ -167,10 +183,14 @@ impl NodeIdentity {
             Some(format) => format(cluster, node, geometry),
             None => crate::log::format(cluster, node, serial, geometry, Some(crate::log::ADAPTIVE_INTERVAL)),
         };
-        directory::make(data, &self.encode(), &[incarnation::UNUSED, addresses::FILE], || {
+        let inherit = |InheritedState { book, lineage }: &InheritedState| {
+            addresses::store(data, book)?;
+            founding::store(data, serial, lineage)
+        };
+        directory::make(data, &self.encode(), &[incarnation::UNUSED, addresses::FILE, founding::FILE], || {
             directory::create_journal(data, media, size, contents)?;
             incarnation::create(&data.join(incarnation::UNUSED))
-                .and_then(|()| book.map_or(Ok(()), |book| addresses::store(data, book)))
+                .and_then(|()| inherited.map_or(Ok(()), inherit))
                 .map_err(|why| ExitError::usage(format!("{} cannot be created: {why}", data.display())))
         })
     }
@@ -207,7 +227,9 @@ impl NodeIdentity {
         cluster: &Cluster,
     ) -> Result<(), ExitError> {
         let at = data.display();
-        if cluster_id(&self.protocol, self.name.as_deref(), cluster) != self.cluster {
+        // A restored cluster keeps its id at other addresses.
+        let id_of = |members| cluster_id(&self.protocol, self.name.as_deref(), members);
+        if id_of(cluster) != id_of(&self.members) {
             return Err(ExitError::usage(format!(
                 "{at} belongs to another cluster: it was formatted for {}, not for {cluster}; check --data",
                 self.members
@@ -241,18 +263,28 @@ impl NodeIdentity {
             size,
             serial,
             joined,
+            generation,
+            is_restored,
+            refounding,
         } = self;
         let title = FORMAT.title;
         // A founder keeps format 1, so that 0.1.5 still opens its directory.
-        let (format, joined) =
+        let (mut format, mut further) =
             match joined.as_ref().zip(ORIGINS.iter().find(|(origin, _)| *origin == self.origin())) {
                 Some((joined, (_, word))) => (2, format!("origin: {word}\naddress: {}\n", joined.address)),
                 None => (1, String::new()),
             };
+        if let Some(generation) = generation {
+            format = 3;
+            further += &format!("{generation}from a backup: {is_restored}\n");
+        }
+        if let Some(Refounding { number, source: NodeId(source) }) = refounding {
+            further += &format!("refounding: {number} {source}\n");
+        }
         let name = name.as_ref().map(|name| format!("name: {name}\n")).unwrap_or_default();
         identity::with_checksum(format!(
             "{title}\nformat: {format}\nprotocol: {protocol}\ncluster: {cluster:032x}\n{name}node: {node}\n\
-             members: {members}\nmedia: {}\nsize: {size}\nserial: {serial:016x}\n{joined}",
+             members: {members}\nmedia: {}\nsize: {size}\nserial: {serial:016x}\n{further}",
             media.name()
         ))
     }
@@ -277,6 +309,18 @@ impl NodeIdentity {
                     origin: ORIGINS.iter().find(|(_, known)| *known == word)?.0,
                     address: field("address")?.to_owned(),
                 }),
+                None => None,
+            },
+            generation: match field("generation") {
+                Some(_) => Some(ClusterGeneration::parse(body)?),
+                None => None,
+            },
+            is_restored: field("from a backup") == Some("true"),
+            refounding: match field("refounding") {
+                Some(words) => {
+                    let (number, source) = words.split_once(' ')?;
+                    Some(Refounding { number: number.parse().ok()?, source: parse_node(source)? })
+                }
                 None => None,
             },
         })

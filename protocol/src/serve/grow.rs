@@ -148,12 +148,9 @@ impl DeviceGrowth {
         let original = fs::metadata(&self.journal)?;
         let _ = fchown(&copy.file, Some(original.uid()), Some(original.gid()));
         let _ = copy.file.set_permissions(original.permissions());
-        let copied = self.log.copy_to(self.size, &mut copy);
+        let copied = copy.fill_with(&self.log, self.size);
         self.locks.push(copy.file);
-        match copy.error {
-            Some(why) => Err(format!("{} cannot be written: {why}", self.copy.display()).into()),
-            None => Ok(copied?),
-        }
+        copied
     }
 
     fn permit_size(&mut self) -> GrowthResult {
@@ -190,23 +187,42 @@ fn sync_parent(file: &Path) -> GrowthResult {
 }
 
 /// A journal with the lock that a node takes. Plain reads and writes also reach a file on NVM.
-struct LockedJournal {
-    file: File,
+pub(super) struct LockedJournal {
+    pub(super) file: File,
+    path: PathBuf,
     /// If not, the repairs of recovery are left out.
     is_writable: bool,
     error: Option<io::Error>,
 }
 
 impl LockedJournal {
-    fn open(path: &Path, is_writable: bool) -> GrowthResult<Self> {
+    pub(super) fn open(path: &Path, is_writable: bool) -> GrowthResult<Self> {
         let file = File::options().read(true).write(true).open(path)?;
-        let attempt = || match file.try_lock() {
+        Ok(LockedJournal { is_writable, ..Self::lock(file, path, File::try_lock)? })
+    }
+
+    /// Opens a backup, which may be on a read-only medium, and from which several nodes may be restored at once.
+    pub(super) fn open_shared(path: &Path) -> GrowthResult<Self> {
+        Self::lock(File::open(path)?, path, File::try_lock_shared)
+    }
+
+    fn lock(file: File, path: &Path, try_lock: fn(&File) -> Result<(), TryLockError>) -> GrowthResult<Self> {
+        let attempt = || match try_lock(&file) {
             Err(TryLockError::WouldBlock) => None,
             result => Some(result),
         };
         poll(LOCK_TIMEOUT, POLL_INTERVAL, attempt)
             .ok_or("it is in use by another process, so stop the node first")??;
-        Ok(LockedJournal { file, is_writable, error: None })
+        Ok(LockedJournal { file, path: path.to_owned(), is_writable: false, error: None })
+    }
+
+    /// Stores a log in this blank journal of `size` bytes.
+    pub(super) fn fill_with(&mut self, log: &OfflineLog, size: u64) -> GrowthResult {
+        let copied = log.copy_to(size, self);
+        match self.error.take() {
+            Some(why) => Err(format!("{} cannot be written: {why}", self.path.display()).into()),
+            None => Ok(copied?),
+        }
     }
 }
 

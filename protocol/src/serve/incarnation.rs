@@ -16,14 +16,33 @@ pub(super) fn create(file: &Path) -> io::Result<()> {
     File::options().write(true).create_new(true).mode(0o600).open(file)?.sync_all()
 }
 
+pub(super) fn name(number: u32) -> String {
+    format!("{PREFIX}{number}")
+}
+
+/// Returns the numbers of the files. Copying a directory over an earlier copy leaves several.
+pub(super) fn numbers(data: &Path) -> io::Result<Vec<u32>> {
+    let mut numbers = Vec::new();
+    for entry in fs::read_dir(data)? {
+        let name = entry?.file_name();
+        numbers.extend(name.to_str().and_then(|name| name.strip_prefix(PREFIX)?.parse::<u32>().ok()));
+    }
+    Ok(numbers)
+}
+
+pub(super) fn last(data: &Path) -> io::Result<Option<u32>> {
+    Ok(numbers(data)?.into_iter().max())
+}
+
+/// Whether no protocol has ever run on this directory.
+pub(super) fn is_unused(data: &Path) -> bool {
+    last(data).is_ok_and(|last| last == Some(0))
+}
+
 /// Durably counts a start, and returns its number. The caller holds the lock of the journal.
 pub(super) fn next(data: &Path) -> io::Result<Incarnation> {
-    let mut last: Option<u32> = None;
-    for entry in fs::read_dir(data)? {
-        // Copying a directory over an earlier copy leaves several files.
-        last = last.max(entry?.file_name().to_str().and_then(|name| name.strip_prefix(PREFIX)?.parse().ok()));
-    }
-    let file = |number: u32| data.join(format!("{PREFIX}{number}"));
+    let last = last(data)?;
+    let file = |number: u32| data.join(name(number));
     // A directory of 0.1.5 has no file, and all of its starts had the number 1.
     let next = last.unwrap_or(1).checked_add(1).ok_or_else(|| io::Error::other("all numbers are used"))?;
     match last {

@@ -5,6 +5,7 @@
 
 use super::members::member_at;
 use crate::stack::book::{ClusterBook, parse_node};
+use crate::stack::lineage::{ClusterLineage, LineageRelation};
 use seedfast_boundary::{ClusterId, PeerSet};
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use seedfast_node::__private::identity::field;
@@ -18,6 +19,7 @@ pub(crate) struct NodeIntroduction {
     pub(crate) cluster: ClusterId,
     pub(crate) name: Option<String>,
     pub(crate) founders: Cluster,
+    pub(crate) lineage: ClusterLineage,
     /// The nodes that serve no clients.
     pub(crate) internal: PeerSet,
     /// It is `None` if the founders are the only nodes that the protocol can have.
@@ -37,15 +39,31 @@ impl NodeIntroduction {
         nodes.iter().filter_map(address).collect()
     }
 
+    /// Whether both nodes belong to one installation of a cluster, in any generation.
+    pub(crate) fn has_same_installation(&self, other: &NodeIntroduction) -> bool {
+        self.cluster == other.cluster
+            && self.lineage.relation(&other.lineage) != LineageRelation::OtherInstallation
+    }
+
     pub(crate) fn encode(&self) -> String {
-        let NodeIntroduction { cluster: ClusterId(cluster), name, founders, internal, book, size, shapes } =
-            self;
+        let NodeIntroduction {
+            cluster: ClusterId(cluster),
+            name,
+            founders,
+            lineage,
+            internal,
+            book,
+            size,
+            shapes,
+        } = self;
         let name = name.as_ref().map(|name| format!("name: {name}\n")).unwrap_or_default();
+        let lineage =
+            if *lineage == ClusterLineage::unstated() { String::new() } else { lineage.to_string() };
         let internal: String = internal.iter().map(|node| format!("internal: {}\n", node.0)).collect();
         let book = book.as_ref().map(ClusterBook::to_string).unwrap_or_default();
         let size = size.map(|size| format!("size: {size}\n")).unwrap_or_default();
         format!(
-            "{TITLE}cluster: {cluster:032x}\n{name}founders: {founders}\n{internal}{book}{size}\n{shapes}"
+            "{TITLE}cluster: {cluster:032x}\n{name}founders: {founders}\n{internal}{book}{size}{lineage}\n{shapes}"
         )
     }
 
@@ -56,6 +74,7 @@ impl NodeIntroduction {
             cluster: ClusterId(u128::from_str_radix(field(fields, "cluster")?, 16).ok()?),
             name: field(fields, "name").map(str::to_owned),
             founders: field(fields, "founders")?.parse().ok()?,
+            lineage: ClusterLineage::parse(fields).unwrap_or_else(ClusterLineage::unstated),
             internal: fields
                 .lines()
                 .filter_map(|line| parse_node(line.strip_prefix("internal: ")?))

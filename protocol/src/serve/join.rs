@@ -4,14 +4,14 @@
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
 
 use super::addresses::check_declared;
-use super::data::{JoinedNode, NodeIdentity};
+use super::data::{InheritedState, JoinedNode, NodeIdentity};
 use super::introduction::NodeIntroduction;
 use super::members::{self, member_at};
 use super::options::FormatNodeArgs;
 use crate::client::{ConnectFailure, NodeDialer};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::retry::ATTEMPT_TIMEOUT;
-use crate::stack::book::ClusterBook;
+use crate::stack::lineage::{ClusterLineage, LineageRelation};
 use clap::{ArgGroup, Args};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
@@ -83,11 +83,11 @@ impl JoinArgs {
     }
 }
 
-/// Returns the identity of the new node, and its first address book.
+/// Returns the identity of the new node, and what it takes from the cluster.
 pub(super) fn prepare(
     definition: &ProtocolDefinition,
     options: &FormatNodeArgs,
-) -> Result<(NodeIdentity, ClusterBook), ExitError> {
+) -> Result<(NodeIdentity, InheritedState), ExitError> {
     let FormatNodeArgs { id, name, device, running, .. } = options;
     let origin = running.origin();
     check_declared(definition, origin)?;
@@ -101,7 +101,9 @@ pub(super) fn prepare(
     }
     members::check(definition, &found.founders)?;
     let mut book = found.book.unwrap_or_default();
-    let have_run = book.entries.iter().filter(|(_, entry)| entry.journal.is_some()).map(|(node, _)| *node);
+    // A restore clears the journals, and every spare that has run has a version.
+    let have_run = book.entries.iter().filter(|(_, entry)| entry.journal.is_some() || entry.version > 0);
+    let have_run = have_run.map(|(node, _)| *node);
     check_id(*id, origin, found.founders.voters().or(have_run.collect())).map_err(ExitError::usage)?;
 
     let former = book.entries.get(id).cloned().unwrap_or_default();
@@ -111,6 +113,7 @@ pub(super) fn prepare(
         if (known.node == *id || new.as_ref().is_some_and(|new| new.shares_address(&known)))
             && let Ok((node, Some(other))) = dialer.ask(&known.clients.to_string(), ATTEMPT_TIMEOUT.into())
             && (node, other.cluster) == (known.node, found.cluster)
+            && found.lineage.relation(&other.lineage) == LineageRelation::Same
         {
             let flag = if node == *id { "--id" } else { "--address" };
             return Err(ExitError::usage(format!(
@@ -121,6 +124,8 @@ pub(super) fn prepare(
     }
 
     let mut identity = NodeIdentity::new(definition, found.name.as_deref(), &found.founders, *id, device);
+    identity.cluster = found.cluster;
+    identity.generation = found.lineage.generation.clone();
     if device.size.is_none() {
         // The cluster's devices may have grown, and its state would then halt a node of the default size.
         identity.size = identity.size.max(found.size.unwrap_or_default());
@@ -134,7 +139,9 @@ pub(super) fn prepare(
     }
     identity.joined = Some(JoinedNode { origin, address: address.clone() });
     book.enter(*id, &address, identity.journal());
-    Ok((identity, book))
+    // A node of 0.1.6 states no serials. They are in its book, from which the new node forms.
+    let is_formed = found.lineage.is_formed && !found.lineage.serials.0.is_empty();
+    Ok((identity, InheritedState { book, lineage: ClusterLineage { is_formed, ..found.lineage } }))
 }
 
 fn check_id(node: NodeId, origin: NodeOrigin, used: PeerSet) -> Result<(), String> {
@@ -145,7 +152,7 @@ fn check_id(node: NodeId, origin: NodeOrigin, used: PeerSet) -> Result<(), Strin
                 format!("the id {id} has been used in this cluster: choose a new one, such as --id {free}")
             }
             None => format!(
-                "this cluster has used all {MAX_NODES} ids: add a removed node again, or begin a new cluster"
+                "this cluster has used all {MAX_NODES} ids: add a removed node again, or free them with `restore --from-one`"
             ),
         }),
         (NodeOrigin::LostData, false) => {

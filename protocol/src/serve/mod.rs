@@ -5,6 +5,7 @@
 //! - `node`: `serve`, with its `process`, its `incarnation`, its `introduction` to clients and its `monitor`
 //! - `figures`, `health`: what it counts and reports; `status`: the command that asks for that
 //! - `embedding`, `handle`: a node within an application; `panics`: a panic as an error
+//! - `founding`: what distinguishes its cluster from others; `restore`: the command that begins a new generation
 //! - `shapes`: the types of its data and of its peers
 //! - `local`, `grow` and `call`: the commands of these names; `notation`: requests as they are typed
 
@@ -13,6 +14,7 @@ mod call;
 mod data;
 mod embedding;
 mod figures;
+mod founding;
 mod grow;
 mod handle;
 mod health;
@@ -27,6 +29,7 @@ mod notation;
 mod options;
 mod panics;
 mod process;
+mod restore;
 mod shapes;
 mod status;
 
@@ -96,6 +99,7 @@ fn execute(
         NodeCommand::Serve(options) => node::command(definition, *options),
         NodeCommand::Call(options) => call(&definition, &options),
         NodeCommand::Grow(options) => grow::run(&definition, &options).map(shell::print_line),
+        NodeCommand::Restore(options) => restore::run(&definition, &options).map(shell::print_line),
         NodeCommand::Status(options) => return status::run(&definition, &options),
     };
     done.map(|()| ExitCode::SUCCESS)

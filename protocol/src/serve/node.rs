@@ -11,14 +11,16 @@ use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::recording::RecordingTap;
 use crate::stack::{self, ClientFrontEnd, greeting};
 use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{ObservationKind, Start};
+use seedfast_boundary::{NodeId, ObservationKind, Start};
 use seedfast_node::__private::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
 use seedfast_node::__private::backend::log_backend;
 use seedfast_node::__private::exit_error::ExitError;
 use seedfast_node::__private::security::{ClientRights, ObservationSink, SecureListener};
 use seedfast_node::__private::{directory, listeners, record};
+use seedfast_runtime::__private::supersedes;
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, drive, start};
 use seedfast_runtime::runtime::{Listener, Runtime, Stream, Task};
+use seedfast_runtime::transport::Refused;
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -73,7 +75,14 @@ impl ServedNode {
         let known = KnownAddresses::resolve(&definition, &identity, &data, &options)?;
         options.server.security.admin_password_file = options.admin_password_file.take();
         let (origin, node, nodes) = (identity.origin(), identity.node, identity.members.voters());
-        let config = NodeConfig { origin, node, nodes, settings, has_transport: true };
+        let config = NodeConfig {
+            origin,
+            refounding: identity.refounding,
+            node,
+            nodes,
+            settings,
+            has_transport: true,
+        };
         Ok(ServedNode { definition, config, options, data, identity, known })
     }
 
@@ -97,12 +106,22 @@ impl ServedNode {
             false => None,
         };
         let identification = directory::identification(data, identity.journal())?;
-        let mut endpoint = server.open_ports(identity.cluster, me, &cluster.replicas, identification).await?;
+        let mut endpoint =
+            server.open_ports(known.transport_id(), me, &cluster.replicas, identification).await?;
         let differences = shapes::check_peers(&mut endpoint, definition);
         let front_end = ClientFrontEnd::new(options.client_timeout.into());
-        let roster = known.attach(&secure, &endpoint, &front_end, &files);
+        let (roster, screen) = known.attach(&secure, &endpoint, &front_end, &files);
         let (mesh, if_lost) = (endpoint.watch(), if_lost(definition));
         let check_accepted = || match mesh.reformatted() {
+            Some(Refused::SelfReformatted { by: NodeId(peer), recorded, own })
+                if identity.is_restored && !supersedes(recorded, own) =>
+            {
+                Err(ExitError::usage(format!(
+                    "{}: node {peer} has run with another directory of this node in this generation: restore all nodes \
+                     under a new name, or {if_lost}",
+                    data.display()
+                )))
+            }
             Some(why) => {
                 Err(ExitError::usage(format!("{}: {}", data.display(), monitor::explain(why, if_lost))))
             }
@@ -111,6 +130,7 @@ impl ServedNode {
         stack::join(&secure, &endpoint, roster.members().without(node)).await;
         files.flush(&runtime).await;
         check_accepted()?;
+        screen.start();
 
         let tape = flags.record.begin(node, &files).await?;
         let mut tap = RecordingTap::begin(tape, definition.name, identity.cluster, config);
@@ -156,6 +176,7 @@ impl ServedNode {
         runtime.spawn(monitor::run(health.clone(), differences, clients.clone(), stop.clone(), if_lost));
         info!(
             protocol = definition.name,
+            generation = identity.generation.as_ref().map(|generation| generation.name()),
             peers = addresses.peers,
             clients = addresses.clients,
             metrics = addresses.metrics,

@@ -3,6 +3,7 @@
 use super::grow::GrowDeviceArgs;
 use super::join::JoinArgs;
 use super::members::{self, DEFAULT_PORT};
+use super::restore::RestoreNodeArgs;
 use crate::definition::ProtocolDefinition;
 use clap::{Args, Subcommand};
 use seedfast_boundary::NodeId;
@@ -58,6 +59,8 @@ pub(super) enum NodeCommand {
     Status(StatusArgs),
     /// Move the log of a stopped node to a larger device
     Grow(GrowDeviceArgs),
+    /// Create the data directory of a node from a backup, for a new generation that refuses all former nodes
+    Restore(RestoreNodeArgs),
 }
 
 #[derive(Args)]

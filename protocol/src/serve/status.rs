@@ -5,10 +5,11 @@ use super::health::NodeStatus;
 use super::introduction::NodeIntroduction;
 use super::members;
 use super::options::StatusArgs;
-use crate::client::{SurveyReply, ask_for_status, listed_cluster};
+use crate::client::{SurveyReply, ask_for_status, latest_generation, listed_cluster};
 use crate::definition::ProtocolDefinition;
+use crate::stack::lineage::LineageRelation;
 use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{ClusterId, NodeId, PeerSet};
+use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_node::__private::access::Access;
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};
 use seedfast_node::__private::exit_error::ExitError;
@@ -31,6 +32,17 @@ struct StatusSurvey<'a> {
     access: Access,
     asked: Vec<ClusterMember>,
     replies: BTreeMap<NodeId, (ClusterMember, StatusReply)>,
+    /// A node of the cluster and the generation that are reported.
+    reference: Option<NodeIntroduction>,
+    stale: Vec<StaleNode>,
+}
+
+/// A running node of another generation. It may have the id of a member.
+#[derive(Serialize)]
+struct StaleNode {
+    node: NodeId,
+    address: String,
+    reason: String,
 }
 
 /// The output. It is also that of `--json`, whose fields scripts rely on.
@@ -39,11 +51,14 @@ struct ClusterOverview<'a> {
     protocol: &'a str,
     cluster: Option<String>,
     name: Option<&'a str>,
+    /// The name of the latest restore.
+    generation: Option<&'a str>,
     /// The newest members that any node has reported, or else the listed nodes.
     members: PeerSet,
     members_version: Option<u64>,
     ready: bool,
     nodes: Vec<NodeOverview<'a>>,
+    stale: &'a [StaleNode],
 }
 
 #[derive(Serialize)]
@@ -69,18 +84,25 @@ pub(super) fn run(definition: &ProtocolDefinition, options: &StatusArgs) -> Resu
     if definition.servers(list.voters()).is_empty() {
         return Err(ExitError::usage(format!("{list} serves no clients: name another node")));
     }
-    let mut survey =
-        StatusSurvey { definition, options, access, asked: Vec::new(), replies: BTreeMap::new() };
+    let mut survey = StatusSurvey {
+        definition,
+        options,
+        access,
+        asked: Vec::new(),
+        replies: BTreeMap::new(),
+        reference: None,
+        stale: Vec::new(),
+    };
     survey.ask(list.replicas.clone());
-    let cluster = survey.choose_cluster();
-    survey.keep_to(cluster);
+    survey.reference = survey.choose_cluster();
+    survey.keep_to_cluster();
     while let Some((introduction, report)) = survey.newest()
         && survey.ask(
             introduction
                 .addresses(report.members.or(report.connected).with(options.id.unwrap_or(report.node))),
         )
     {
-        survey.keep_to(cluster);
+        survey.keep_to_cluster();
     }
     survey.compare_passwords();
     let overview = survey.overview(&list);
@@ -138,25 +160,44 @@ impl StatusSurvey<'_> {
     }
 
     /// Returns the cluster that `call` would use with these flags.
-    fn choose_cluster(&self) -> Option<ClusterId> {
+    fn choose_cluster(&self) -> Option<NodeIntroduction> {
         let mut found = self.replies.iter().filter_map(|(node, (asked, reply))| {
             Some(SurveyReply { expected: asked.node, node: *node, found: reply.as_ref().ok()?.0.clone() })
         });
         match (&self.options.name, &self.options.cluster) {
-            (None, Some(list)) => listed_cluster(list, found),
-            (name, _) => found
-                .find(|reply| name.is_none() || reply.found.name == *name)
-                .map(|reply| reply.found.cluster),
+            (None, Some(list)) => listed_cluster(list, &found.collect::<Vec<_>>()).cloned(),
+            (name, _) => {
+                found.find(|reply| name.is_none() || reply.found.name == *name).map(|reply| reply.found)
+            }
         }
     }
 
-    fn keep_to(&mut self, cluster: Option<ClusterId>) {
-        for (_, reply) in self.replies.values_mut() {
-            if let Ok((found, _)) = reply
-                && Some(found.cluster) != cluster
-            {
+    /// Sets aside the replies of other clusters, and those of other generations than the latest.
+    fn keep_to_cluster(&mut self) {
+        let found = self.reports().map(|(found, _)| found);
+        self.reference = self.reference.as_ref().map(|first| latest_generation(first, found).clone());
+        let mut their_peers = Vec::new();
+        for (asked, reply) in self.replies.values_mut() {
+            let Ok((found, report)) = reply else { continue };
+            let Some(own) = self.reference.as_ref().filter(|own| own.cluster == found.cluster) else {
                 *reply = Err(format!("it belongs to {found}: check --cluster and --name"));
+                continue;
+            };
+            let reason = format!("it belongs to {}", own.lineage.describe(&found.lineage));
+            match own.lineage.relation(&found.lineage) {
+                LineageRelation::Same => continue,
+                LineageRelation::OtherInstallation => {}
+                LineageRelation::EarlierGeneration | LineageRelation::LaterGeneration => {
+                    their_peers.extend(found.addresses(report.connected));
+                    let address = asked.clients.to_string();
+                    self.stale.push(StaleNode { node: report.node, address, reason: reason.clone() });
+                }
             }
+            *reply = Err(reason);
+        }
+        // Stale nodes that reach each other may still serve clients.
+        if self.ask(their_peers) {
+            self.keep_to_cluster();
         }
     }
 
@@ -186,10 +227,12 @@ impl StatusSurvey<'_> {
             protocol: self.definition.name,
             cluster: newest.map(|(found, _)| format!("{:032x}", found.cluster.0)),
             name: newest.and_then(|(found, _)| found.name.as_deref()),
+            generation: newest.and_then(|(found, _)| Some(found.lineage.generation.as_ref()?.name())),
             members,
             members_version: newest.map(|(_, report)| report.members_version),
             ready: nodes.iter().all(|node| node.ready || !required.contains(node.node)),
             nodes,
+            stale: &self.stale,
         }
     }
 
@@ -216,6 +259,12 @@ impl ClusterOverview<'_> {
             node.lines(self.members).iter().for_each(|line| print_line(one_line(line)));
         }
         if with_summary {
+            for StaleNode { node: NodeId(node), address, reason } in self.stale {
+                print_line(one_line(&format!("node {node} ({address}): stale, because {reason}: stop it")));
+            }
+            if let Some(name) = self.generation {
+                print_line(one_line(&format!("generation: {name}")));
+            }
             let ready = self.nodes.iter().filter(|node| node.member && node.ready).count();
             print_line(format_args!("{ready} of {} members are ready", self.members.len()));
         }

@@ -28,6 +28,7 @@ mod workload;
 pub use builder::PendingDeadline;
 pub use costs::CostBudget;
 pub use directed::{DirectedCluster, DirectedTest, IntoNodeId, MessageHold, ScriptedRequest};
+pub(crate) use full_stack::intruders::IntruderPlan;
 pub use judges::{IntoVerdict, ObservedEvent, StateJudge};
 pub use nodes::ClusterState;
 pub use operator::Operator;
@@ -47,6 +48,12 @@ use seedfast_harness::sampler::generic::bound_delays;
 use seedfast_harness::sampler::{Draw, SECOND};
 use seedfast_sim::{Nanos, Probe, Scenario, Schedule};
 use std::sync::{Arc, OnceLock};
+
+/// What only the tests of Seedfast need. It may change in any release.
+#[doc(hidden)]
+pub mod __private {
+    pub use super::full_stack::intruders::{IntruderKind, with_intruders};
+}
 
 type SeededEdit = Arc<dyn Fn(&mut Schedule, &mut Draw) + Send + Sync>;
 

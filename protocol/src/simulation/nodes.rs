@@ -11,6 +11,7 @@ use super::sizes::SizeMeter;
 use crate::definition::InspectableProcess;
 use crate::log::DamageFilter;
 use crate::stack::book::ClusterBook;
+use crate::stack::lineage::ClusterLineage;
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, Now, ObservationKind, Output, PeerSet};
 use seedfast_sim::__private::FailureRecord;
@@ -72,6 +73,7 @@ pub(super) struct NodeRecord {
     pub(super) lost_incarnations: u32,
     /// What its host has stored in the full stack.
     pub(super) book: Option<ClusterBook>,
+    pub(super) lineage: Option<ClusterLineage>,
 }
 
 /// Where a node is in its incarnation.
@@ -132,6 +134,7 @@ impl RunningNodes {
                 incarnation: 0,
                 lost_incarnations: 0,
                 book: None,
+                lineage: None,
             };
             NodeSlot {
                 phase: NodePhase::Down.into(),

@@ -259,6 +259,7 @@ impl<S> Protocol<S> {
             faulty_link_timeout: faulty_link_timeout(plan),
             config: NodeConfig {
                 origin: NodeOrigin::Founder,
+                refounding: None,
                 node: NodeId(0),
                 nodes: founders,
                 settings: self.setting_values(plan),

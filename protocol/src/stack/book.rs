@@ -140,12 +140,19 @@ pub(crate) fn parse_node(word: &str) -> Option<NodeId> {
     word.parse().ok().filter(|number| usize::from(*number) < MAX_NODES).map(NodeId)
 }
 
-fn parse_journal(word: &str) -> Option<JournalId> {
+pub(super) fn parse_journal(word: &str) -> Option<JournalId> {
     let (origin, serial) = match word.strip_prefix('r') {
         Some(serial) => (DeviceOrigin::Replacement, serial),
         None => (DeviceOrigin::Founding, word),
     };
     Some(JournalId { origin, serial: u64::from_str_radix(serial, 16).ok()? })
+}
+
+pub(super) fn write_journal(f: &mut fmt::Formatter<'_>, journal: JournalId) -> fmt::Result {
+    match journal.origin {
+        DeviceOrigin::Founding => write!(f, "{:016x}", journal.serial),
+        DeviceOrigin::Replacement => write!(f, "r{:016x}", journal.serial),
+    }
 }
 
 impl fmt::Display for ClusterBook {
@@ -156,8 +163,7 @@ impl fmt::Display for ClusterBook {
             write!(f, "\nnode: {node} {address} {version} ")?;
             match journal {
                 None => write!(f, "-")?,
-                Some(JournalId { serial, origin: DeviceOrigin::Founding }) => write!(f, "{serial:016x}")?,
-                Some(JournalId { serial, origin: DeviceOrigin::Replacement }) => write!(f, "r{serial:016x}")?,
+                Some(journal) => write_journal(f, *journal)?,
             }
             former.iter().try_for_each(|address| write!(f, " {address}"))?;
         }

@@ -4,10 +4,13 @@
 pub(crate) mod book;
 mod front_end;
 pub(crate) mod greeting;
+pub(crate) mod lineage;
 mod roster;
+mod screen;
 
 pub(crate) use front_end::ClientFrontEnd;
 pub(crate) use roster::NodeRoster;
+pub(crate) use screen::{NodeScreen, ScreenedNode};
 
 use seedfast_boundary::__private::QueueRelease;
 use seedfast_boundary::{Duration, PeerSet};

@@ -4,7 +4,7 @@
 //! transport keeps connecting to all members. So a member that was down gets the book from nodes of which it has no
 //! record, and a spare or a removed node gets it from the members. An idle cluster exchanges nothing.
 
-use super::book::ClusterBook;
+use super::book::{AddressEntry, ClusterBook};
 use seedfast_boundary::{Duration, NodeId, PeerSet};
 use seedfast_runtime::__private::{MeshControl, PeerDirectory};
 use seedfast_runtime::runtime::Runtime;
@@ -83,6 +83,17 @@ impl<R: Runtime> NodeRoster<R> {
         }
     }
 
+    pub(crate) fn book(&self) -> ClusterBook {
+        self.0.book.borrow().clone()
+    }
+
+    /// Takes the entry that the members have for a node, in place of that of its first contact.
+    pub(super) fn replace_entry(&self, node: NodeId, entry: &AddressEntry) {
+        if self.0.mesh.is_attached() {
+            self.update(|book| _ = book.entries.insert(node, entry.clone()));
+        }
+    }
+
     fn update(&self, change: impl FnOnce(&mut ClusterBook)) {
         let mut book = self.0.book.borrow_mut();
         let former = book.clone();
@@ -145,9 +156,18 @@ impl<R: Runtime> NodeRoster<R> {
     }
 
     fn merge(&self, bytes: &[u8]) {
-        let SharedRoster { me, corrections, .. } = &*self.0;
         let text = str::from_utf8(bytes).ok().and_then(|text| text.strip_prefix(TITLE));
-        let Some(mut other) = text.and_then(ClusterBook::parse) else { return };
+        if let Some(other) = text.and_then(ClusterBook::parse) {
+            self.merge_book(other);
+        }
+    }
+
+    /// Takes the book of a peer, if books are shared.
+    pub(super) fn merge_book(&self, mut other: ClusterBook) {
+        let SharedRoster { mesh, me, corrections, .. } = &*self.0;
+        if !mesh.is_attached() {
+            return;
+        }
         let stated = other.entries.remove(me).unwrap_or_default();
         self.update(|book| {
             book.merge(&other);

@@ -34,6 +34,7 @@ fn main() -> ExitCode {
         "first" => ledger::<First>().main(),
         "club" => club::club().main(),
         "recovering" => club::club().recovers_lost_data().main(),
+        "refounding" => club::club().founds_again().main(),
         "swapped" => ledger::<Swapped>().main(),
         "extended" => ledger::<Extended>().main(),
         "ordered" => streamer::Streamer::protocol(name, 10).ordered_links().main(),

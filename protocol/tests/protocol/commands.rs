@@ -118,7 +118,7 @@ fn wrong_flags_and_foreign_or_damaged_data_are_refused() {
     let identity = fs::read_to_string(&file).unwrap();
     for (old, new, part) in [
         ("node: 0", "node: 1", "is damaged"),
-        ("format: 1", "format: 3", "start a newer program"),
+        ("format: 1", "format: 4", "start a newer program"),
         ("seedfast protocol", "seedfast-kv", "is not an identity file of this program"),
     ] {
         fs::write(&file, identity.replace(old, new)).unwrap();

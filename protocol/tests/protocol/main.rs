@@ -12,6 +12,8 @@ mod connections;
 #[cfg(feature = "serve")]
 mod embedding;
 #[cfg(feature = "serve")]
+mod identity;
+#[cfg(feature = "serve")]
 mod incidents;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod libraries;

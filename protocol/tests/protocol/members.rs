@@ -25,19 +25,19 @@ impl ClubSite {
         ClubSite { site: Site::new(), further: Site::new(), build }
     }
 
-    fn expand(&self, line: &str) -> String {
+    pub(crate) fn expand(&self, line: &str) -> String {
         let ports = [self.site.port, self.further.port].into_iter().flat_map(|port| port..port + 3);
         ports.enumerate().fold(line.replace("CLUSTER", &self.site.cluster), |line, (place, port)| {
             line.replace(&format!("@{place}"), &format!("127.0.0.1:{port}"))
         })
     }
 
-    fn start(&self, line: &str) -> Running {
+    pub(crate) fn start(&self, line: &str) -> Running {
         self.site.start_build(self.build, &self.expand(line))
     }
 
     #[track_caller]
-    fn expect(&self, line: &str, code: i32, part: &str) -> String {
+    pub(crate) fn expect(&self, line: &str, code: i32, part: &str) -> String {
         self.start(line).ends(code, part)
     }
 
@@ -57,7 +57,7 @@ impl ClubSite {
 
     /// Checks that messages travel between the one node of `entry` and its peer.
     #[track_caller]
-    fn ping(&self, entry: &str, peer: u8) {
+    pub(crate) fn ping(&self, entry: &str, peer: u8) {
         let client = self.client(entry);
         let node = client.node();
         assert_eq!(client.with_only_node(node).call(&Request::Ping(NodeId(peer))), number(peer.into()));

@@ -43,6 +43,7 @@ fn header(node: u8) -> ProtocolHeader {
         incarnation: 1,
         nodes: PeerSet::first(3),
         has_lost_data: false,
+        refounding: None,
         settings: [("factor".into(), 10)].into(),
     }
 }

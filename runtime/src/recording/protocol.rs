@@ -9,8 +9,9 @@ use alloc::vec::Vec;
 
 /// The first bytes of the header. A replica's header begins with the length of a string, which cannot be this.
 const MARK: [u8; 4] = [0xff; 4];
-/// Version 2 adds the origin after the nodes. Founders still write version 1.
-const VERSION: u8 = 2;
+/// Version 2 adds the origin after the nodes, and version 3 the refounding after that. A node writes the lowest version
+/// that describes it.
+const VERSION: u8 = 3;
 
 /// The parameters from which the node of a protocol was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +30,8 @@ pub struct ProtocolHeader {
     pub nodes: PeerSet,
     /// Whether the node's device replaces a lost one. Otherwise a node that is no founder is a spare.
     pub has_lost_data: bool,
+    /// The number and the source of the restore that has founded the node's cluster again.
+    pub refounding: Option<(u64, NodeId)>,
     /// The values of the protocol's settings.
     pub settings: BTreeMap<String, u64>,
 }
@@ -38,15 +41,24 @@ impl ProtocolHeader {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = MARK.to_vec();
         let is_founder = self.nodes.contains(self.node) && !self.has_lost_data;
-        bytes.u8(if is_founder { 1 } else { VERSION });
+        let version = match self.refounding {
+            Some(_) => 3,
+            None if is_founder => 1,
+            None => 2,
+        };
+        bytes.u8(version);
         bytes.block(self.protocol.as_bytes());
         bytes.block(self.release.as_bytes());
         bytes.u128(self.cluster.0);
         bytes.u8(self.node.0);
         bytes.u32(self.incarnation);
         bytes.u64(self.nodes.0);
-        if !is_founder {
+        if version > 1 {
             bytes.u8(self.has_lost_data.into());
+        }
+        if let Some((number, source)) = self.refounding {
+            bytes.u64(number);
+            bytes.u8(source.0);
         }
         for (name, value) in &self.settings {
             bytes.block(name.as_bytes());
@@ -80,6 +92,7 @@ impl ProtocolHeader {
             incarnation: reader.u32()?,
             nodes: PeerSet(reader.u64()?),
             has_lost_data: version > 1 && reader.u8()? != 0,
+            refounding: if version > 2 { Some((reader.u64()?, NodeId(reader.u8()?))) } else { None },
             settings: BTreeMap::new(),
         };
         while reader.remaining() > 0 {

@@ -4,12 +4,14 @@
 //! - `node` is the process that the world runs, and `links` are the connections of a client
 //! - `turns` bounds what happens within the loops, and `addresses` has the books with which they start
 //! - `chunks` finds the protocol's values in the bytes of streams, for reports
+//! - `intruders` adds the claims of `serve`, and hosts that they must keep out
 //!
 //! Left out are TLS, passwords and the files beside the device. So is the exchange of shapes, because all nodes have one
 //! build, and a trace must not depend on names.
 
 mod addresses;
 mod chunks;
+pub(super) mod intruders;
 mod links;
 mod node;
 mod turns;

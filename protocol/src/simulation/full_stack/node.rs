@@ -76,8 +76,11 @@ async fn serve(
     let frame = protocol.nodes.message_limit.unwrap_or(Limits::DEFAULT.frame);
     let queue = QueueRelease::FRAMES * frame as usize;
     let limits = Limits { frame, outgoing: queue, incoming: queue, ..Limits::DEFAULT };
-    let endpoint =
-        open_without_registry(&runtime, Membership { cluster, me: node, members }, limits, journal).await?;
+    let intruders = definition.intruders.as_ref();
+    let screened = intruders.map(|plan| plan.load(&protocol.nodes, config, cluster, journal));
+    let transport_id = screened.as_ref().map_or(cluster, |own| own.lineage.transport_id(cluster));
+    let membership = Membership { cluster: transport_id, me: node, members };
+    let endpoint = open_without_registry(&runtime, membership, limits, journal).await?;
     let nodes = protocol.nodes.clone();
     let roster = NodeRoster::new(&runtime, &endpoint, node, book, move |book| {
         nodes.slot(node).record.borrow_mut().book = Some(book.clone());
@@ -85,7 +88,11 @@ async fn serve(
     if definition.has_address_book() {
         roster.share();
     }
+    let screen = intruders
+        .zip(screened)
+        .map(|(plan, own)| plan.attach(&runtime, &endpoint, &roster, protocol.nodes.clone(), own));
     stack::join(&runtime, &endpoint, roster.members().without(node)).await;
+    screen.inspect(|screen| screen.start());
 
     let front_end = ClientFrontEnd::new(clients::Limits::SHIPPED.patience);
     let start = Start { incarnation, ..drive::start(&runtime, cluster, node, &endpoint, &devices) };

@@ -1,0 +1,347 @@
+//! Decides on each peer by its [lineage](super::lineage) and its book, before the transport records or heeds it.
+//!
+//! A peer *objects* if it has recorded another directory for this node, which then has to exit. Two nodes are *related* if
+//! they share a founder's serial, or one has recorded the other's directory. The first row that applies decides:
+//!
+//! | the peer | result |
+//! |---|---|
+//! | has another generation | both refuse, and warn |
+//! | is unrelated, and was dialed at the address of a node that is no member | both ignore it: the machine was reused |
+//! | is unrelated, and contradicts a founding that both have formed | both refuse, and warn |
+//! | is unrelated, and objects to a node that has formed | it is refused |
+//! | objects, and is a member whose book is not outdated | this node exits: it was formatted again, or replaced |
+//! | objects | it is ignored, until the members' book has corrected it |
+//! | has the address that its id has left, or this node has | both refuse, and warn: that is a copy from before a move |
+//! | any other | its book may overrule first contacts; if its directory is the recorded one, the two merge their claims |
+//!
+//! So a node that has not formed can still be ended by the cluster at its peers' addresses. It cannot be distinguished
+//! from a founder that was formatted again, and has promised nothing to a majority.
+//!
+//! Nothing here has to be durable before anything else. The transport records a peer's directory durably before it accepts
+//! a frame, and each start completes the serials from that record. A lost write therefore loses only what peers send again.
+
+use super::NodeRoster;
+use super::book::ClusterBook;
+use super::lineage::{ClusterLineage, LineageRelation, line};
+use seedfast_boundary::id::MAX_NODES;
+use seedfast_boundary::{ClusterId, NodeId, PeerSet};
+use seedfast_runtime::__private::{
+    MeshControl, PeerScreen, PeerVerdict, ScreenedPeer, screen_peers, supersedes,
+};
+use seedfast_runtime::journal::DeviceOrigin;
+use seedfast_runtime::runtime::Runtime;
+use seedfast_runtime::transport::{JournalId, Mesh};
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+const TITLE: &str = "seedfast claim, format 1\n";
+
+/// What a node's directory states about it.
+#[derive(Clone)]
+pub(crate) struct ScreenedNode {
+    pub(crate) cluster: ClusterId,
+    pub(crate) node: NodeId,
+    pub(crate) journal: JournalId,
+    /// Those of the installation. A generation has its own.
+    pub(crate) founders: PeerSet,
+    pub(crate) lineage: ClusterLineage,
+    /// Whether the protocol is known to have run on this directory.
+    pub(crate) has_started: bool,
+    /// Whether the book was read from the directory. If it was lost, the node's own address may be outdated.
+    pub(crate) has_stored_book: bool,
+}
+
+pub(crate) struct NodeScreen<R: Runtime> {
+    cluster: ClusterId,
+    me: NodeId,
+    journal: JournalId,
+    /// Those of the present generation.
+    founders: PeerSet,
+    lineage: RefCell<ClusterLineage>,
+    /// Founders that were formatted again must not form with each other before the members have had time to object.
+    has_started: Cell<bool>,
+    has_stored_book: bool,
+    mesh: MeshControl<R>,
+    roster: NodeRoster<R>,
+    store: Box<dyn Fn(&ClusterLineage)>,
+}
+
+struct NodeClaim {
+    cluster: ClusterId,
+    lineage: ClusterLineage,
+    has_stored_book: bool,
+    book: ClusterBook,
+}
+
+impl NodeClaim {
+    fn parse(text: &str) -> Option<Self> {
+        let text = text.strip_prefix(TITLE)?;
+        Some(NodeClaim {
+            cluster: ClusterId(u128::from_str_radix(line(text, "cluster")?, 16).ok()?),
+            lineage: ClusterLineage::parse(text)?,
+            has_stored_book: line(text, "stored book")?.parse().ok()?,
+            book: ClusterBook::parse(text)?,
+        })
+    }
+}
+
+/// Whether a node with `journal` is accepted where `recorded` is on record.
+fn fits(journal: JournalId, recorded: Option<JournalId>) -> bool {
+    recorded.is_none_or(|recorded| journal == recorded || supersedes(journal, recorded))
+}
+
+/// Returns the warning about a node whose own book lacks a move that it has reported to another node.
+fn outdated_copy(node: NodeId, own: &ClusterBook, other: &ClusterBook) -> Option<String> {
+    let own = own.entries.get(&node)?;
+    let reported = other.entries.get(&node)?;
+    let has_left = reported.version > own.version && reported.former.contains(&own.address);
+    // A node that has rejoined may have been formatted with the book of a peer that had missed a move of its predecessor.
+    let is_first_directory = own.journal.is_some_and(|journal| journal.origin == DeviceOrigin::Founding);
+    (has_left && is_first_directory && reported.journal == own.journal).then(|| {
+        format!(
+            "node {} at {} is refused, because it runs on a copy from before its move to {}, which may lack promises: \
+             stop it, and start the moved directory; if this one is the latest, delete its file `addresses`",
+            node.0,
+            own.peer_address(),
+            reported.peer_address()
+        )
+    })
+}
+
+impl<R: Runtime> NodeScreen<R> {
+    /// Begins to screen the peers of a transport whose tasks have not run yet. `store` gets each new lineage.
+    pub(crate) fn attach(
+        mesh: &Mesh<R>,
+        roster: &NodeRoster<R>,
+        own: ScreenedNode,
+        label: String,
+        store: impl Fn(&ClusterLineage) + 'static,
+    ) -> Rc<Self> {
+        let screen = Rc::new(NodeScreen {
+            cluster: own.cluster,
+            me: own.node,
+            journal: own.journal,
+            founders: own.lineage.generation.as_ref().map_or(own.founders, |generation| generation.members),
+            lineage: RefCell::new(own.lineage),
+            has_started: Cell::new(own.has_started),
+            has_stored_book: own.has_stored_book,
+            mesh: MeshControl::of(mesh),
+            roster: roster.clone(),
+            store: Box::new(store),
+        });
+        // A crash may have left a first contact in the transport's record after the book was overruled.
+        screen.overrule(&roster.book(), PeerSet::first(MAX_NODES));
+        screen.update(|_| {});
+        screen_peers(mesh, label, screen.clone());
+        screen
+    }
+
+    /// Notes that the peers have had time to object.
+    pub(crate) fn start(&self) {
+        self.has_started.set(true);
+        self.update(|_| {});
+    }
+
+    /// Changes the lineage, and completes it and the transport's record from each other.
+    fn update(&self, change: impl FnOnce(&mut ClusterLineage)) {
+        let mut lineage = self.lineage.borrow().clone();
+        change(&mut lineage);
+        lineage
+            .serials
+            .complete(self.founders.iter().filter_map(|node| Some((node, self.journal_of(node)?))));
+        for (node, journal) in lineage.serials.0.iter().filter(|(node, _)| self.journal_of(**node).is_none())
+        {
+            self.mesh.set_journal(*node, *journal);
+        }
+        let known = self.founders.iter().filter(|node| lineage.serials.0.contains_key(node)).count();
+        lineage.is_formed |= self.has_started.get() && known >= self.founders.majority();
+        if self.lineage.replace(lineage.clone()) != lineage {
+            (self.store)(&lineage);
+        }
+    }
+
+    fn journal_of(&self, node: NodeId) -> Option<JournalId> {
+        if node == self.me { Some(self.journal) } else { self.mesh.journal_of(node) }
+    }
+
+    /// Replaces the records of these nodes by those of `book`, unless they are of later replacements.
+    fn overrule(&self, book: &ClusterBook, nodes: PeerSet) {
+        for (node, entry) in book.entries.iter().filter(|(node, _)| nodes.without(self.me).contains(**node)) {
+            if let Some(journal) = entry.journal
+                && !fits(self.mesh.journal_of(*node).unwrap_or(journal), Some(journal))
+            {
+                self.mesh.replace_journal(*node, journal);
+                self.roster.replace_entry(*node, entry);
+            }
+        }
+    }
+
+    /// Returns the nodes about which the book of a peer counts for more than this node's own contacts.
+    fn overruled_by(&self, peer: NodeId, claim: &NodeClaim) -> PeerSet {
+        let NodeClaim { lineage, book, .. } = claim;
+        if !book.members.contains(peer) || book.version < self.roster.version() || !lineage.is_formed {
+            PeerSet::EMPTY
+        } else if !self.lineage.borrow().is_formed {
+            PeerSet::first(MAX_NODES)
+        } else if !book.members.contains(self.me) {
+            book.members.without(peer)
+        } else if book.version > self.roster.version() {
+            // They were added with the directories that the members had recorded.
+            book.members.and_not(self.roster.members())
+        } else {
+            PeerSet::EMPTY
+        }
+    }
+
+    fn refuse(&self, NodeId(peer): NodeId, address: Option<&str>, other: &ClusterLineage) -> PeerVerdict {
+        let own = self.lineage.borrow();
+        let advice = match own.relation(other) {
+            LineageRelation::Same | LineageRelation::OtherInstallation => {
+                "stop one of the two, or correct its addresses"
+            }
+            LineageRelation::EarlierGeneration => "stop that node, and put its directory aside",
+            LineageRelation::LaterGeneration => "stop this node, and put its directory aside",
+        };
+        let address = address.map(|address| format!(" at {address}")).unwrap_or_default();
+        PeerVerdict::Refuse(format!(
+            "node {peer}{address} is refused, because it belongs to {}: {advice}",
+            own.describe(other)
+        ))
+    }
+
+    fn judge_claim(&self, peer: &ScreenedPeer<'_>, claim: &NodeClaim) -> PeerVerdict {
+        let node = peer.hello.from;
+        let own = self.lineage.borrow().clone();
+        let theirs = &claim.lineage;
+        let refuse =
+            || self.refuse(node, claim.book.entries.get(&node).map(|entry| entry.peer_address()), theirs);
+        let is_wanted = match peer.was_dialed {
+            true => self.roster.members().contains(node),
+            false => claim.book.members.contains(self.me),
+        };
+        let is_restored = own.generation.is_some() || theirs.generation.is_some();
+        if is_restored && own.relation(theirs) == LineageRelation::OtherInstallation {
+            return if is_wanted { refuse() } else { PeerVerdict::Ignore };
+        }
+        if !own.has_same_restore(theirs) {
+            return refuse();
+        }
+
+        let objects = !fits(self.journal, peer.journals.recorded);
+        let is_related = own.serials.overlaps(&theirs.serials)
+            || peer.journals.recorded == Some(self.journal)
+            || self.mesh.journal_of(node) == Some(peer.journals.own);
+        if !is_related && !is_wanted {
+            return PeerVerdict::Ignore;
+        }
+        // Only a founder that has not formed can have been formatted again, or have met one that was.
+        let is_settled = own.is_formed || !self.founders.contains(self.me);
+        let is_peer_settled = theirs.is_formed || !self.founders.contains(node);
+        let is_stranger =
+            is_settled && (objects || (is_peer_settled && own.serials.contradicts(&theirs.serials)));
+        if !is_related && is_stranger {
+            return refuse();
+        }
+        if objects {
+            let is_outdated = is_related && claim.book.version < self.roster.version();
+            let is_replaced =
+                peer.journals.recorded.is_some_and(|recorded| supersedes(recorded, self.journal));
+            let counts = match is_outdated {
+                true => is_replaced && self.roster.members().contains(node),
+                false => claim.book.members.contains(node),
+            };
+            return if counts { PeerVerdict::Accept } else { PeerVerdict::Ignore };
+        }
+
+        let book = self.roster.book();
+        let of_peer = outdated_copy(node, &claim.book, &book).filter(|_| claim.has_stored_book);
+        let of_this_node = outdated_copy(self.me, &book, &claim.book).filter(|_| self.has_stored_book);
+        if let Some(warning) = of_peer.or(of_this_node) {
+            return PeerVerdict::Refuse(warning);
+        }
+
+        self.overrule(&claim.book, self.overruled_by(node, claim));
+        if fits(peer.journals.own, self.mesh.journal_of(node)) {
+            self.merge(claim);
+        }
+        PeerVerdict::Accept
+    }
+
+    fn merge(&self, claim: &NodeClaim) {
+        for (node, entry) in claim.book.entries.iter().filter(|(node, _)| **node != self.me) {
+            entry.journal.into_iter().for_each(|journal| self.mesh.set_journal(*node, journal));
+        }
+        self.update(|own| {
+            if claim.lineage.is_formed && !own.is_formed {
+                own.serials = claim.lineage.serials.clone();
+                own.is_formed = true;
+            }
+            own.serials.complete(claim.lineage.serials.0.clone());
+        });
+        let mut book = claim.book.clone();
+        if self.has_stored_book {
+            // The peer may yet refuse this process as a copy, which must not take the address back from the original.
+            book.entries.remove(&self.me);
+        }
+        // The members are taken together with the journals with which they were added.
+        self.roster.merge_book(book);
+    }
+
+    /// Decides on a node of 0.1.6 or earlier, which states only the two journals.
+    fn judge_without_claim(&self, peer: &ScreenedPeer<'_>) -> PeerVerdict {
+        let node = peer.hello.from;
+        let own = self.lineage.borrow().clone();
+        if peer.hello.cluster != self.cluster {
+            return PeerVerdict::Accept;
+        }
+        if own.generation.is_some() {
+            return self.refuse(node, None, &ClusterLineage::unstated());
+        }
+        if fits(self.journal, peer.journals.recorded) {
+            if self.founders.contains(node) {
+                self.mesh.set_journal(node, peer.journals.own);
+                self.update(|_| {});
+            }
+            return PeerVerdict::Accept;
+        }
+        if !own.is_formed {
+            PeerVerdict::Accept
+        } else if !self.roster.members().contains(node) {
+            PeerVerdict::Ignore
+        } else if fits(peer.journals.own, self.mesh.journal_of(node)) {
+            PeerVerdict::Accept
+        } else {
+            self.refuse(node, None, &ClusterLineage::unstated())
+        }
+    }
+}
+
+impl<R: Runtime> PeerScreen for NodeScreen<R> {
+    fn claim(&self) -> String {
+        let mut book = self.roster.book();
+        // With fixed members, only the transport has the journals.
+        for (node, entry) in &mut book.entries {
+            entry.journal = self.journal_of(*node);
+        }
+        let lineage = self.lineage.borrow();
+        format!(
+            "{TITLE}cluster: {:032x}\n{lineage}stored book: {}\n{book}",
+            self.cluster.0, self.has_stored_book
+        )
+    }
+
+    fn judge(&self, peer: &ScreenedPeer<'_>) -> PeerVerdict {
+        let Some(text) = peer.claim else { return self.judge_without_claim(peer) };
+        match NodeClaim::parse(text) {
+            Some(claim) if claim.cluster == self.cluster => self.judge_claim(peer, &claim),
+            None if peer.hello.cluster == self.lineage.borrow().transport_id(self.cluster) => {
+                let NodeId(node) = peer.hello.from;
+                PeerVerdict::Refuse(format!(
+                    "the claim of node {node} has an unknown format: upgrade this node"
+                ))
+            }
+            // The transport refuses it for its cluster id.
+            Some(_) | None => PeerVerdict::Accept,
+        }
+    }
+}
