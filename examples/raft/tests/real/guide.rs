@@ -40,7 +40,7 @@ impl<'a> GuideMachine<'a> {
         }
         let mut shell = Command::new("sh");
         shell.args(["-uc", &script, RAFT]).current_dir(&self.directory);
-        shell.env("HOSTNAME", self.host).env("BACKUP", "..");
+        shell.env("HOSTNAME", self.host).env("BACKUP", "../backup");
         shell
     }
 
@@ -70,7 +70,7 @@ impl<'a> GuideMachine<'a> {
             }
             // An operator repeats these during an election.
             ["raft", "call" | "status", ..] => self.expect(line, shown, PATIENCE)?,
-            ["raft" | "tar" | "mv" | "rm" | "sync", ..] => self.expect(line, shown, Duration::ZERO)?,
+            ["raft" | "cp" | "mv" | "rm" | "sync", ..] => self.expect(line, shown, Duration::ZERO)?,
             _ => return Err("this test has no rule for the command".into()),
         }
         Ok(())
@@ -97,6 +97,7 @@ impl<'a> GuideMachine<'a> {
 #[test]
 fn every_command_of_the_guide_has_the_result_that_it_shows() {
     let root = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    fs::create_dir(root.path().join("backup")).unwrap();
     let addresses = HOSTS.map(|_| free_address());
     let mut machines =
         BTreeMap::from(HOSTS.map(|host| (host, GuideMachine::new(host, root.path(), &addresses))));

@@ -4,9 +4,11 @@
 
 mod devices;
 mod guide;
+mod intruders;
 mod members;
 mod nodes;
 mod readme;
+mod restores;
 
 use nodes::RealNodes;
 use raft::StoreRequest::{Cas, Get, Put};
