@@ -6,6 +6,7 @@ mod ending;
 mod forgotten;
 mod groups;
 mod help;
+mod identity;
 mod launcher;
 mod local;
 mod members;
