@@ -49,7 +49,7 @@ impl<S: TypedService> Protocol<S> {
     /// Runs the command that the arguments of this process name, and returns the exit code.
     ///
     /// The feature `sim` provides `run`, `replay` and the other commands of the simulator. The feature `serve` provides
-    /// `local`, `format`, `serve`, `call` and `status` (`docs/protocols/deploying.md`).
+    /// `local`, `format`, `serve`, `call`, `status`, `grow` and `restore` (`docs/protocols/deploying.md`).
     pub fn main(self) -> ExitCode {
         let arguments: Vec<OsString> = std::env::args_os().collect();
         let command = arguments.get(1).and_then(|word| word.to_str()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The data directory of a node. Only `format` and `local` create one: `serve` cannot distinguish a new node from one
+//! The data directory of a node. Only `format`, `local` and `restore` create one: `serve` cannot distinguish a new node from one
 //! whose disk is lost or not mounted.
 //!
 //! `protocol/tests/fixtures/identity-1` shows the file `identity`. `name` is missing if the cluster has none. A node
@@ -202,7 +202,7 @@ impl NodeIdentity {
             create: &format!(
                 "create it with `format` if this node has never run, and otherwise put its data back; if that is lost, {lost}"
             ),
-            creators: "`format` or `local`",
+            creators: "`format`, `local` or `restore`",
             lost,
         };
         let mut identity = identity::read(data, &advice, NodeIdentity::parse)?;

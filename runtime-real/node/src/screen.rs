@@ -1,9 +1,9 @@
 //! How a replica of `seedfast-kv` screens its peers, and how any node is named if a second process has its id.
 //!
 //! A cluster's id follows from its addresses, so a second installation on reused machines has that of the first. While it
-//! is new, it cannot be distinguished from founders that were formatted again, and the first one's objections end it. A replica
-//! that has run for [`FORMING_TIME`] and has met a majority of the founders creates the empty file [`FORMED`]. From then on,
-//! only a peer that has recorded one of the same journals can end it.
+//! is new, it cannot be distinguished from founders that were formatted again, and the first one's objections end it.
+//! A replica that has run for ten seconds and has met a majority of the founders creates the empty file `formed`. From then
+//! on, only a peer that has recorded one of the same journals can end it.
 
 use crate::directory::private_file;
 use crate::file_writer::FileWriter;

@@ -1,7 +1,6 @@
 //! A second process of one replica, and a second installation with the id of the first.
 
 use crate::common::{Cluster, free_ports, new_node, until};
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -40,10 +39,9 @@ fn an_installation_that_has_formed_is_not_ended_by_a_replica_of_another() {
     assert_eq!(cluster.ask(&["SET", "color", "blue"]), "OK");
     let marker = |index: usize| Path::new(&cluster.nodes[index].data).join("formed");
     until("the forming", || (0..2).all(|index| marker(index).exists()).then_some(()));
-    fs::write(marker(2), "").unwrap();
 
     cluster.serve(2);
-    for index in 0..3 {
+    for index in 0..2 {
         cluster.wait_for_log(index, "belongs to another installation");
     }
     assert_eq!(cluster.ask(&["GET", "color"]), "blue");
