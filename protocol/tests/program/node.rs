@@ -36,6 +36,7 @@ fn main() -> ExitCode {
         "chained" => chain::chained().main(),
         "club" => club::club().main(),
         "recovering" => club::club().recovers_lost_data().main(),
+        "refounding" => club::club().founds_again().main(),
         "swapped" => ledger::<Swapped>().main(),
         "extended" => ledger::<Extended>().main(),
         "ordered" => streamer::Streamer::protocol(name, 10).ordered_links().main(),
