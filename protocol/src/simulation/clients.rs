@@ -73,7 +73,6 @@ pub(super) trait SimulatedClients {
     /// Describes what a client still waits for, unless the workload has ended.
     fn unfinished(&self) -> Option<String>;
     fn judge(&mut self) -> Vec<FailureRecord>;
-    fn allows_local_writes(&self) -> bool;
     fn evidence(&self) -> &Evidence;
     fn meter(&mut self) -> &mut RequestMeter;
     fn history(&self) -> String;
@@ -141,7 +140,6 @@ pub(super) struct ProtocolClients<S: TypedService> {
     sizes: Rc<RefCell<SizeMeter>>,
     /// Whether attempts time out as those of the real client, which keeps their connections until the request ends.
     is_full_stack: bool,
-    allows_local_writes: bool,
     timeout: Nanos,
     last_sequence: u64,
     evidence: Evidence,
@@ -196,7 +194,6 @@ impl<S: TypedService> ProtocolClients<S> {
             arrivals: setup.arrivals,
             sizes: setup.sizes,
             is_full_stack: setup.phases.is_full_stack,
-            allows_local_writes: workload.allows_local_writes(),
             timeout: nanos(workload.settings_for(&setup.phases).timeout),
             last_sequence: 0,
             evidence: Evidence::default(),
@@ -473,10 +470,6 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
             }
         }
         self.source.judge(&self.log, &mut Evidence::default())
-    }
-
-    fn allows_local_writes(&self) -> bool {
-        self.allows_local_writes
     }
 
     fn evidence(&self) -> &Evidence {

@@ -1,19 +1,21 @@
 //! Decides whether a run has failed only because a deployed setting makes the protocol slow.
 //!
 //! Deadlines suit the simulated ranges of the settings. A deployed value may be far outside of its range, and no timer
-//! shows that if the protocol counts ticks. So two kinds of control runs decide, both with the same seed and plan:
+//! shows that if the protocol counts ticks. So control runs decide, all with the same seed and plan:
 //!
 //! 1. The values are moved into their ranges. If the failure remains, the deployed values are not its cause.
 //! 2. The deployed values stay, and the final checks come later. This run is the same until the faults have ended, so a
 //!    write that it still lacks is lost, and one that it has was only late.
+//! 3. If so long a wait cannot be simulated, the values move only part of the way. The first ones that fail show
+//!    whether these settings delay a write or lose it.
 //!
-//! A missed deadline needs only the first. A failure that no time can explain, such as a false invariant, gets neither.
+//! A missed deadline needs only the first. A failure that no time can explain, such as a false invariant, gets none.
 
 use super::nanos;
 use crate::Protocol;
 use seedfast_campaign::__private::add_note;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{FailureRecord, PlanRun, RunPlan, run_plan};
+use seedfast_sim::__private::{FailureIdentity, FailureRecord, PlanRun, RunPlan, run_plan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Nanos, World};
@@ -22,10 +24,10 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The length of the trace at which a control run is given up. It takes about a second of CPU time.
+/// The length of the trace at which a control run is stopped. It takes about a second of CPU time.
 const MAX_TRACE: usize = 32 << 20;
-/// Each control run waits this many times as long as the one before, so that all together cost little more than the last.
-const WAIT_FACTOR: u64 = 4;
+/// The factor between the waits or the values of two control runs. All together then cost little more than the last.
+const STEP: u64 = 4;
 /// The least wait before a write counts as lost. A setting such as an exponent slows a protocol by more than its ratio.
 const MIN_WAIT: Nanos = 600 * SECOND;
 
@@ -52,24 +54,50 @@ impl OutlyingValue {
         let high = self.deployed.max(self.nearest);
         high.div_ceil(low.max(1))
     }
+
+    /// Returns the value that is this factor away from the range, but not beyond the deployed one.
+    fn scaled(self, factor: u64) -> u64 {
+        if self.deployed > self.nearest {
+            self.nearest.max(1).saturating_mul(factor).min(self.deployed)
+        } else {
+            (self.nearest / factor).max(self.deployed)
+        }
+    }
 }
 
 /// The differences of a control run from the run that has failed.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct ControlChanges {
-    /// The settings that get their nearest simulated values.
-    moved: Vec<&'static str>,
+    /// The values that replace the deployed ones.
+    values: BTreeMap<&'static str, u64>,
     /// The further time before the final checks.
     wait: Nanos,
 }
 
-struct ControlOutcome {
-    /// The names of the judges that have failed it.
-    violated: Vec<String>,
-    /// Whether it has reached its final checks.
-    is_complete: bool,
-    /// Whether the clients still wait for their final writes.
-    is_behind: bool,
+enum ControlOutcome {
+    /// It has reached its final checks, with these failures.
+    Complete(Vec<FailureIdentity>),
+    /// These failures have ended it before its final checks.
+    Aborted(Vec<FailureIdentity>),
+    /// It was stopped at the limit of its length.
+    TooLong,
+}
+
+impl ControlOutcome {
+    fn failures(&self) -> &[FailureIdentity] {
+        match self {
+            Self::Complete(failures) | Self::Aborted(failures) => failures,
+            Self::TooLong => &[],
+        }
+    }
+
+    fn has_held(&self) -> bool {
+        matches!(self, Self::Complete(failures) if failures.is_empty())
+    }
+
+    fn violates(&self, judge: &str) -> bool {
+        self.failures().iter().any(|failure| failure.invariant == judge)
+    }
 }
 
 /// Counts the bytes of a trace, and ends the run at their limit.
@@ -91,8 +119,8 @@ pub(super) struct SlowSettings {
     /// The time without progress that the simulated values may take.
     recovery: Nanos,
     outlying: BTreeMap<&'static str, OutlyingValue>,
-    /// The control runs so far; `None` for one that was given up.
-    controls: BTreeMap<ControlChanges, Option<ControlOutcome>>,
+    /// The control runs so far. The failures of one run share them.
+    controls: BTreeMap<ControlChanges, ControlOutcome>,
     /// The settings because of which a failure was excused.
     responsible: BTreeSet<&'static str>,
 }
@@ -119,16 +147,17 @@ impl SlowSettings {
 
     /// Whether only the slowness of deployed values has caused this failure.
     pub(super) fn excuses(&mut self, failure: &FailureRecord, dependence: TimeDependence) -> bool {
-        let judge = &failure.identity.invariant;
+        let FailureIdentity { invariant: judge, rule, .. } = &failure.identity;
         let all: Vec<&str> = self.outlying.keys().copied().collect();
-        if self.with_moved(all.clone()).is_some_and(|outcome| outcome.violated.contains(judge)) {
+        let in_range = self.within_ranges(&all).failures();
+        if in_range.iter().any(|other| other.invariant == *judge && other.rule == *rule) {
             return false;
         }
         // The report names one setting if that alone makes the difference.
-        let sufficient = all
-            .iter()
-            .find(|name| self.with_moved(vec![name]).is_some_and(|outcome| outcome.violated.is_empty()));
-        let settings = sufficient.map_or(all.clone(), |name| vec![name]);
+        let settings = match all.iter().find(|name| self.within_ranges(&[name]).has_held()) {
+            Some(name) => vec![*name],
+            None => all,
+        };
         if dependence == TimeDependence::Missing && !self.is_only_late(&settings, judge) {
             return false;
         }
@@ -140,57 +169,76 @@ impl SlowSettings {
         !self.responsible.is_empty()
     }
 
-    fn with_moved(&mut self, moved: Vec<&'static str>) -> Option<&ControlOutcome> {
-        self.control(ControlChanges { moved, wait: 0 })
+    fn within_ranges(&mut self, settings: &[&'static str]) -> &ControlOutcome {
+        let values = settings.iter().map(|name| (*name, self.outlying[name].nearest)).collect();
+        self.control(ControlChanges { values, wait: 0 })
     }
 
     /// Whether what a judge misses appears within the time that these settings can explain.
-    fn is_only_late(&mut self, settings: &[&'static str], judge: &String) -> bool {
+    fn is_only_late(&mut self, settings: &[&'static str], judge: &str) -> bool {
         let slowdown = settings.iter().map(|name| self.outlying[name].ratio()).fold(1, u64::saturating_mul);
         let max_wait = nanos(Duration::from_nanos(self.recovery.saturating_mul(slowdown))).max(MIN_WAIT);
         let mut wait = self.recovery.max(SECOND);
-        let mut was_behind = true;
+        let mut longest_complete = wait;
         while wait < max_wait {
-            wait = max_wait.min(wait * WAIT_FACTOR);
-            match self.control(ControlChanges { moved: Vec::new(), wait }) {
-                Some(outcome) if !outcome.is_complete || outcome.violated.contains(judge) => {
-                    was_behind = outcome.is_behind
-                }
-                Some(_) => return true,
-                // No longer wait is affordable. A cluster that has spread the final writes would have spread the older ones too.
-                None => return was_behind,
+            wait = max_wait.min(wait * STEP);
+            match self.control(ControlChanges { values: BTreeMap::new(), wait }) {
+                outcome @ ControlOutcome::Complete(_) if !outcome.violates(judge) => return true,
+                ControlOutcome::Complete(_) => longest_complete = wait,
+                // A deadline of lines may need a longer wait, and a device may be full after a shorter one.
+                ControlOutcome::Aborted(_) => {}
+                ControlOutcome::TooLong => break,
+            }
+        }
+        longest_complete < max_wait && self.only_delay(settings, judge, longest_complete)
+    }
+
+    /// Whether this wait removes the failure for the first values that have it, on the way from the ranges to the deployed ones.
+    fn only_delay(&mut self, settings: &[&'static str], judge: &str, wait: Nanos) -> bool {
+        let mut factor: u64 = 1;
+        // Every value has reached the deployed one before the factor overflows.
+        while factor < u64::MAX {
+            factor = factor.saturating_mul(STEP);
+            let values: BTreeMap<_, _> =
+                settings.iter().map(|name| (*name, self.outlying[name].scaled(factor))).collect();
+            if self.control(ControlChanges { values: values.clone(), wait: 0 }).violates(judge) {
+                let outcome = self.control(ControlChanges { values, wait });
+                return matches!(outcome, ControlOutcome::Complete(_)) && !outcome.violates(judge);
             }
         }
         false
     }
 
-    fn control(&mut self, changes: ControlChanges) -> Option<&ControlOutcome> {
+    fn control(&mut self, changes: ControlChanges) -> &ControlOutcome {
         if !self.controls.contains_key(&changes) {
             let outcome = self.run_control(&changes);
             self.controls.insert(changes.clone(), outcome);
         }
-        self.controls[&changes].as_ref()
+        &self.controls[&changes]
     }
 
-    fn run_control(&self, changes: &ControlChanges) -> Option<ControlOutcome> {
+    fn run_control(&self, changes: &ControlChanges) -> ControlOutcome {
         let mut protocol: Protocol<()> = self.protocol.retyped();
         let pins = &mut protocol.simulation.pins;
-        pins.values.extend(changes.moved.iter().map(|name| (*name, self.outlying[name].nearest)));
+        pins.values.extend(&changes.values);
         pins.final_wait = changes.wait;
         let mut plan = self.plan.clone();
         plan.schedule_mut().end += changes.wait;
 
-        let mut scene = protocol.protocol_scene(&plan, self.seed).ok()?;
+        let Ok(mut scene) = protocol.protocol_scene(&plan, self.seed) else {
+            return ControlOutcome::Aborted(Vec::new());
+        };
         let mut trace = TraceBudget(0);
         let run = run_plan(&mut World::new(), PlanRun::whole(self.seed, &plan), None, &mut scene, &mut trace);
         if trace.0 >= MAX_TRACE || scene.running.is_cut_short() {
-            return None;
+            return ControlOutcome::TooLong;
         }
-        Some(ControlOutcome {
-            is_complete: run.is_judged_at_end || run.outcome.broken.is_none(),
-            violated: run.outcome.failures.into_iter().map(|failure| failure.identity.invariant).collect(),
-            is_behind: scene.clients.is_some_and(|clients| clients.unfinished().is_some()),
-        })
+        let failures = run.outcome.failures.into_iter().map(|failure| failure.identity).collect();
+        if run.is_judged_at_end || run.outcome.broken.is_none() {
+            ControlOutcome::Complete(failures)
+        } else {
+            ControlOutcome::Aborted(failures)
+        }
     }
 
     pub(super) fn evidence(&self, evidence: &mut Evidence) {

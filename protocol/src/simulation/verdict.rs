@@ -17,7 +17,7 @@ impl ProtocolScene {
     }
 
     /// Returns what the run still waits for after the faults, as the failure that it is if the wait is in vain.
-    pub(super) fn outstanding(&mut self) -> Option<FailureRecord> {
+    pub(super) fn outstanding(&mut self) -> Option<(FailureRecord, TimeDependence)> {
         self.healed.filter(|_| !self.running.is_cut_short())?;
         let recovery = std::time::Duration::from_nanos(self.recovery);
         let impaired: Vec<String> = self.running.impaired.get().iter().map(|node| node.to_string()).collect();
@@ -28,7 +28,7 @@ impl ProtocolScene {
         if let Some(failure) =
             self.operated.as_ref().and_then(|cluster| cluster.outstanding(recovery, faults))
         {
-            return Some(failure);
+            return Some((failure, TimeDependence::Deadline));
         }
         if let Some(what) = self
             .clients
@@ -46,13 +46,11 @@ impl ProtocolScene {
                 what +=
                     "; no node has written to its device (a log needs `open` in `start`, and every input)";
             }
-            return Some(FailureRecord::new("progress", what));
+            return Some((FailureRecord::new("progress", what), TimeDependence::Deadline));
         }
         if self.running.is_any_starting() {
-            return Some(FailureRecord::new(
-                "progress",
-                format!("a node is still starting after {recovery:?}"),
-            ));
+            let what = format!("a node is still starting after {recovery:?}");
+            return Some((FailureRecord::new("progress", what), TimeDependence::Deadline));
         }
         let mut state = self.running.state();
         state.impaired = self.excused();
@@ -65,7 +63,8 @@ impl ProtocolScene {
         let calm =
             lasting.map_or("without faults or requests".to_owned(), |faults| faults + " and no requests");
         failure.what = format!("after {recovery:?} {calm}, {}", failure.what);
-        Some(failure)
+        // Nodes that never converge may have lost data.
+        Some((failure, TimeDependence::Missing))
     }
 
     /// Returns the failures that remain without those which only slow deployed settings have caused.
@@ -114,10 +113,8 @@ impl ProtocolScene {
         self.verdict_of_turns()?;
         // Safety comes first, because a lost write often stalls the final reads too.
         if let Some(clients) = &mut self.clients {
-            let allows_local_writes = clients.allows_local_writes();
             let failures = clients.judge();
-            self.failures =
-                self.unexcused(failures, |failure| workload::time_dependence(failure, allows_local_writes));
+            self.failures = self.unexcused(failures, workload::time_dependence);
         }
         if self.running.is_cut_short() {
             return FailureRecord::verdict(&self.failures);
@@ -138,9 +135,10 @@ impl ProtocolScene {
         self.failures.extend(of_lines);
         FailureRecord::verdict(&self.failures)?;
 
-        let outstanding = self.outstanding().into_iter().collect();
-        let outstanding = self.unexcused(outstanding, |_| Some(TimeDependence::Deadline)).pop();
-        self.fail(outstanding)?;
+        if let Some((failure, dependence)) = self.outstanding() {
+            let unexcused = self.unexcused(vec![failure], |_| Some(dependence)).pop();
+            self.fail(unexcused)?;
+        }
 
         // The heartbeats of a run that has waited in vain are no cost of its requests.
         self.costs.is_left_out |= self.was_too_slow();

@@ -157,6 +157,22 @@ fn a_deployed_value_that_loses_writes_is_found_also_beside_a_slow_one() {
 }
 
 #[test]
+fn nodes_that_never_converge_with_a_deployed_value_fail() {
+    let adding = ClientWorkload::unchecked(|draw| SetRequest::Add(draw.unique)).operations(20);
+    let has_all = |nodes: &[&SlowSet]| nodes.iter().all(|node| node.elements.len() > 8);
+    let protocol = slow_set(200, 8, Some(TICK_MILLIS)).clients(3, adding).converges("has all", has_all);
+    let seed = seeds_with(&protocol, PlanKey::DeployedSettings).next().unwrap();
+    assert_eq!(run(&protocol, seed).broken.unwrap().violation.invariant, "has all");
+}
+
+#[test]
+fn a_loss_is_found_although_no_control_run_can_wait_for_the_ratio_of_its_value() {
+    let protocol = with_set_clients(slow_set(200, 0, Some(1))).full_stack_percent(0);
+    let seed = seeds_with(&protocol, PlanKey::DeployedSettings).next().unwrap();
+    assert!(run(&protocol, seed).broken.is_some());
+}
+
+#[test]
 fn a_deadline_that_simulated_values_miss_too_fails_the_seeds_with_deployed_values() {
     let protocol = slow_set(60_000, 1_000, Some(TICK_MILLIS)).converges("never", |_: &[&SlowSet]| false);
     assert_eq!(violations(&protocol, 16).count(), 16);

@@ -5,8 +5,8 @@ holds craq 100
 # Deployed intervals of up to a day, as a timer and counted in ticks.
 for interval in timer:5000 timer:300000 timer:86400000 ticks:15000 ticks:300000; do
     export CASE="${interval%:*}" DEPLOYED_MS="${interval#*:}"
-    holds protocols 40
+    holds protocols 100
 done
 prints 'note +setting `interval-ms`'
 CASE=announcer holds protocols 100
-CASE=chain holds protocols 3
+CASE=chain holds protocols 20

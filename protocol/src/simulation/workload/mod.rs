@@ -131,13 +131,15 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     }
 }
 
-/// Returns how a failure of a workload depends on time. `allows_local_writes` is that of the workload.
-pub(super) fn time_dependence(failure: &FailureRecord, allows_local_writes: bool) -> Option<TimeDependence> {
+/// The anomalies of a read that lacks an acknowledged write: in a set, a queue or a stream, and in a counter.
+const MISSING_WRITES: [&str; 2] = ["lost", "too-low"];
+
+/// Returns how a failure of a workload depends on time.
+pub(super) fn time_dependence(failure: &FailureRecord) -> Option<TimeDependence> {
     match failure.identity.invariant.as_str() {
         steady::JUDGE => Some(TimeDependence::Deadline),
         ready::DURABILITY => Some(TimeDependence::Missing),
-        // Such a model takes the final reads for the converged state.
-        _ => allows_local_writes.then_some(TimeDependence::Missing),
+        _ => MISSING_WRITES.contains(&failure.identity.rule.as_str()).then_some(TimeDependence::Missing),
     }
 }
 

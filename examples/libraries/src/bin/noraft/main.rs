@@ -162,6 +162,10 @@ impl TypedService for Noraft {
     fn disposition(response: &MapResponse) -> Disposition {
         response.disposition()
     }
+
+    fn is_administrative(request: &MapRequest) -> bool {
+        matches!(request, MapRequest::SetMembers(_))
+    }
 }
 
 fn protocol(name: &'static str, batches: bool) -> Protocol<Noraft> {
