@@ -12,7 +12,7 @@
 //! Two processes with one id and one journal run on copies of a directory. A restart or a move also brings a new process,
 //! and the former one's streams may still seem open. So before a new process is accepted, this node asks at the address
 //! that it has for that id, and keeps the process that replies there. The other misses what the kept one promises, so it
-//! stays refused for as long as it runs.
+//! stays refused for as long as it runs, unless this node learns that it has asked at an outdated address.
 
 use super::link::{before, encode_hello, exactly, read_hello};
 use super::{Mesh, MeshView, SharedMesh};
@@ -50,6 +50,9 @@ pub trait PeerScreen {
 
     /// Decides on a peer, before the mesh records its journal or acts on its objection.
     fn judge(&self, peer: &ScreenedPeer<'_>) -> PeerVerdict;
+
+    /// Receives the claim of a peer that has this node's own id. The mesh refuses that peer in any case.
+    fn note_namesake(&self, _claim: &str) {}
 }
 
 /// What the other end of a stream has stated. Its id is valid, and is not that of this node.
@@ -90,6 +93,8 @@ struct RefusedProcess {
     process: u64,
     /// The label of the process that was kept.
     kept: String,
+    /// The address at which that process replied.
+    address: String,
 }
 
 pub(super) struct PeerClaim {
@@ -177,6 +182,9 @@ pub(super) async fn screen<R: Runtime>(
     };
     let node = hello.from;
     if node == shared.me || usize::from(node.0) >= MAX_NODES {
+        if let Some(claim) = claim.filter(|_| node == shared.me) {
+            host.note_namesake(&claim.text);
+        }
         // An opener compares the id with the one that it expects.
         return Some(if was_dialed { Ok(()) } else { Err(Refused::NotAMember(node)) });
     }
@@ -218,20 +226,29 @@ async fn is_duplicate<R: Runtime>(
         return Some(false);
     }
     let deadline = shared.runtime.now().monotonic + PROBE_TIMEOUT;
-    let resident = before(shared, deadline, probe(shared, node, journal)).await.flatten();
+    let Some(address) = address_of(shared, node) else { return Some(false) };
+    let resident = before(shared, deadline, probe(shared, node, &address, journal)).await.flatten();
     let Some(resident) = resident.filter(|resident| resident.process != claim.process) else {
         return Some(false);
     };
     // The claim may be the late one of a process that has ended since. Only its next attempt proves a conflict.
-    let refused = RefusedProcess { node, process: claim.process, kept: resident.label };
+    let refused = RefusedProcess { node, process: claim.process, kept: resident.label, address };
     with_claims(shared, |claims| push_bounded(&mut claims.refused, refused))?;
     Some(true)
 }
 
-/// Returns the claim of the process that has this journal and replies at the address of `node`.
-async fn probe<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, journal: JournalId) -> Option<PeerClaim> {
-    let address = String::from(shared.state.borrow().peer(node)?.current_address());
-    let mut stream = shared.runtime.connect(&address).await.ok()?;
+fn address_of<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> Option<String> {
+    Some(shared.state.borrow().peer(node)?.current_address().into())
+}
+
+/// Returns the claim of the process that has this journal and replies as `node` at `address`.
+async fn probe<R: Runtime>(
+    shared: &SharedMesh<R>,
+    node: NodeId,
+    address: &str,
+    journal: JournalId,
+) -> Option<PeerClaim> {
+    let mut stream = shared.runtime.connect(address).await.ok()?;
     let (mine, mut bytes) = encode_hello(shared, node);
     stream.write(&mut bytes);
     let (theirs, journals) = read_hello(&mut stream).await?.ok()?;
@@ -262,7 +279,12 @@ pub(super) async fn trade<R: Runtime>(
         return Some(Ok(None));
     };
     let text = host.claim();
+    let address = (usize::from(theirs.from.0) < MAX_NODES).then(|| address_of(shared, theirs.from)).flatten();
     let own = with_claims(shared, |claims| {
+        // A node that had missed a move has kept the copy at the former address.
+        claims
+            .refused
+            .retain(|refused| refused.node != theirs.from || Some(&refused.address) == address.as_ref());
         let refused = claims.refused.iter().filter(|refused| refused.node == theirs.from);
         let refused = refused.map(|refused| (refused.process, refused.kept.clone())).collect();
         PeerClaim { process: claims.process, label: claims.label.clone(), text, refused }
