@@ -12,7 +12,7 @@ use super::members::{self, address_of};
 use super::{addresses, founding, incarnation, shapes};
 use crate::definition::{ProtocolDefinition, Refounding};
 use crate::log::OfflineLog;
-use crate::stack::book::ClusterBook;
+use crate::stack::book::{AddressEntry, ClusterBook};
 use crate::stack::lineage::{ClusterGeneration, FounderSerials};
 use clap::{ArgGroup, Args};
 use seedfast_boundary::NodeId;
@@ -23,11 +23,16 @@ use seedfast_node::__private::{directory, identity, size};
 use seedfast_runtime::__private::recorded_journals;
 use seedfast_runtime_real::device;
 use std::error::Error;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
 type RestoreResult<T = ()> = Result<T, Box<dyn Error>>;
+
+/// Number of bytes of a journal that are compared at once.
+const CHUNK: u64 = 1 << 20;
 
 #[derive(Args)]
 #[command(group(ArgGroup::new("source").required(true)))]
@@ -55,7 +60,7 @@ pub(super) struct RestoreNodeArgs {
     size: Option<u64>,
 }
 
-/// A backup that has been checked, and on which no node can start meanwhile.
+/// A backup whose journal is locked, so that no node can start on it meanwhile.
 struct NodeBackup<'a> {
     path: &'a Path,
     identity: NodeIdentity,
@@ -92,9 +97,9 @@ pub(super) fn run(definition: &ProtocolDefinition, options: &RestoreNodeArgs) ->
     let book = addresses::stored_or(addresses::of_founders(&identity.members), &identity, path)?;
     let mut backup = NodeBackup { path, identity, book, journal };
 
-    let plan = match options.cluster.as_ref().zip(options.id).filter(|_| options.from_one.is_some()) {
-        Some((list, node)) => backup.plan_refounding(definition, list, node, options.size),
-        None => backup.plan_own(definition, options),
+    let plan = match (&options.from_one, &options.cluster, options.id) {
+        (Some(_), Some(list), Some(node)) => backup.plan_refounding(definition, list, node, options.size),
+        _ => backup.plan_own(definition, options),
     };
     let mut plan = plan.map_err(refused)?;
     let generation = backup.next_generation(&options.found, &plan).map_err(refused)?;
@@ -125,9 +130,47 @@ pub(super) fn run(definition: &ProtocolDefinition, options: &RestoreNodeArgs) ->
     Ok(backup.summary(&plan, &data, &options.found))
 }
 
+/// Returns the chunks of the first `size` bytes of a file.
+fn chunks(file: &File, size: u64) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+    (0..size).step_by(CHUNK as usize).map(move |at| {
+        let mut bytes = vec![0; CHUNK.min(size - at) as usize];
+        file.read_exact_at(&mut bytes, at)?;
+        Ok(bytes)
+    })
+}
+
 impl NodeBackup<'_> {
+    /// Refuses a journal that was formatted as a `TypedLog` and is damaged. Only a protocol that declares `founds_again`
+    /// is known to keep that format. Another may have written its own over it, so its journal only must not be blank.
+    fn check_journal(&mut self, definition: &ProtocolDefinition) -> RestoreResult {
+        let NodeIdentity { cluster, node, size, .. } = self.identity;
+        if definition.group_of(node).formatter.is_some() {
+            return Ok(());
+        }
+        if definition.founds_again {
+            OfflineLog::read(cluster, node, size, &mut self.journal)?;
+        }
+        for chunk in chunks(&self.journal.file, size) {
+            if chunk?.iter().any(|byte| *byte != 0) {
+                return Ok(());
+            }
+        }
+        Err("its journal contains only zeros: name an intact backup".into())
+    }
+
+    fn has_same_journal(&self, data: &Path) -> io::Result<bool> {
+        let copy = File::open(directory::journal(data))?;
+        let size = self.identity.size;
+        for (original, copied) in chunks(&self.journal.file, size).zip(chunks(&copy, size)) {
+            if original? != copied? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     fn plan_own(
-        &self,
+        &mut self,
         definition: &ProtocolDefinition,
         options: &RestoreNodeArgs,
     ) -> RestoreResult<RestorePlan> {
@@ -139,12 +182,15 @@ impl NodeBackup<'_> {
                 format!("it is of node {own}, not of node {id}: name this node's backup{other}").into()
             );
         }
+        self.check_journal(definition)?;
         let mut book = self.book.clone();
         // All restored nodes have new serials.
         book.entries.values_mut().for_each(|entry| entry.journal = None);
         if let Some(list) = &options.cluster {
             let address = address_of(list.replica(identity.node)?);
-            identity.joined.iter_mut().for_each(|joined| joined.address = address.clone());
+            if let Some(joined) = &mut identity.joined {
+                joined.address = address;
+            }
             if !definition.has_address_book() {
                 if list.voters() != identity.members.voters() {
                     return Err(format!(
@@ -202,7 +248,21 @@ impl NodeBackup<'_> {
             NodeIdentity { node, members: list.clone(), size, joined: None, ..self.identity.clone() };
         // Nodes that begin with different logs, or different members, must not form a cluster.
         let source = xxh3_64_with_seed(&list.voters().0.to_le_bytes(), log.hash());
-        Ok(RestorePlan { identity, book: addresses::of_founders(list), log: Some(log), source })
+        Ok(RestorePlan { identity, book: self.refounded_book(list), log: Some(log), source })
+    }
+
+    /// Returns the book of new founders. It keeps the former addresses of their ids, so that an old list moves no node back.
+    fn refounded_book(&self, list: &Cluster) -> ClusterBook {
+        let mut book = addresses::of_founders(list);
+        for (node, entry) in &mut book.entries {
+            let Some(former) = self.book.entries.get(node) else { continue };
+            let mut moved = AddressEntry { journal: None, ..former.clone() };
+            if moved.address != entry.address {
+                moved.move_to(&entry.address, former.version.saturating_add(1));
+            }
+            *entry = moved;
+        }
+        book
     }
 
     fn next_generation(&self, name: &str, plan: &RestorePlan) -> RestoreResult<ClusterGeneration> {
@@ -261,7 +321,11 @@ impl NodeBackup<'_> {
             });
             describe(&found) == describe(&plan.identity) && has_addresses
         });
-        if is_equal && incarnation::last(data).ok() == incarnation::last(self.path).ok() {
+        // The count alone proves nothing, because a later backup has a higher one too.
+        let is_unused = !data.join(founding::FILE).exists()
+            && incarnation::last(data).ok() == incarnation::last(self.path).ok();
+        // The generation contains the hash of a log that was rewritten.
+        if is_equal && is_unused && (plan.log.is_some() || self.has_same_journal(data).unwrap_or(false)) {
             return directory::sync(data);
         }
         Err(ExitError::usage(format!(
@@ -302,6 +366,7 @@ impl NodeBackup<'_> {
             vec![format!("{}: node {} of generation `{name}`", data.display(), plan.identity.node.0)];
         if plan.log.is_none() {
             lines.push("all writes after the backup are missing".into());
+            lines.push("the backups of all nodes must come from one stop of the cluster, which this command cannot check".into());
         } else {
             lines.push(format!(
                 "all writes that node {source} had not stored are missing: those after it stopped, and acknowledged ones \
