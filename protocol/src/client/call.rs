@@ -6,8 +6,8 @@ use super::socket::ClientSocket;
 use super::{CallError, ClientCore};
 use crate::retry::AttemptFailure::{self, InDoubt, NotExecuted};
 use crate::retry::RequestAttempts;
-use crate::stack::FORBIDDEN_REQUEST;
 use crate::stack::lineage::ClusterLineage;
+use crate::stack::{FORBIDDEN_REQUEST, SUBSCRIBE};
 use crate::types::ADVICE;
 use seedfast_boundary::{BufferMut, NodeId, PeerSet};
 use seedfast_typed::__private::{MALFORMED_REQUEST, MAX_REQUEST};
@@ -21,6 +21,8 @@ use std::time::{Duration, Instant};
 const MAX_OVERDUE: usize = 8;
 /// The time for which the client waits on each connection in turn, while it has several.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The interval between searches for a later generation that a node has reported.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
 
 struct FailedAttempt {
     failure: AttemptFailure,
@@ -84,9 +86,11 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         let first = candidates.iter().min_by_key(|node| *node != next).unwrap_or(next);
         let mut attempts = RequestAttempts::new(candidates, first, self.is_idempotent);
         let mut reasons = BTreeMap::new();
+        let mut tried = PeerSet::EMPTY;
         let mut unusable = PeerSet::EMPTY;
         loop {
             let node = attempts.target();
+            let restores = core.routes().lineage.restores();
             let addresses = core.routes().addresses(node);
             let address = addresses.first().map_or("no address", String::as_str);
             let failed = match self.attempt(node, address, deadline).await {
@@ -101,9 +105,16 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
                 return Err(CallError::Forbidden(reason));
             }
             // A node with two addresses gets a second attempt.
-            let is_repeated = reasons.insert(node, reason).is_some();
+            let is_repeated = tried.contains(node);
+            tried = tried.with(node);
+            reasons.insert(node, reason);
             if failed.is_permanent && (is_repeated || core.routes().addresses(node).len() == 1) {
                 unusable = unusable.with(node);
+            }
+            if core.routes().lineage.restores() > restores {
+                // The ids may now stand for other nodes.
+                unusable = PeerSet::EMPTY;
+                tried = PeerSet::EMPTY;
             }
             let candidates = self.candidates();
             attempts.set_servers(candidates);
@@ -161,6 +172,32 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         }
     }
 
+    /// Asks all nodes for the later generation that one has reported, and follows it. The report alone does not stop the
+    /// client, because a rehearsal that reaches the cluster's peer ports would then cause an outage.
+    async fn search_later_generation(&self, deadline: Instant) {
+        let core = self.core;
+        // The request needs the other half.
+        let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
+        let restores = core.routes().lineage.restores();
+        let known = core.routes().known();
+        let mut nodes = Vec::new();
+        for node in known.iter() {
+            nodes.extend(core.routes().addresses(node).into_iter().map(|address| (node, address)));
+        }
+        let has_followed = |reply: SurveyReply| {
+            let mut routes = core.routes();
+            if routes.expected.admit(&reply.found) {
+                routes.learn(&reply.found);
+            }
+            routes.lineage.restores() > restores
+        };
+        core.dialer.survey::<T>(nodes, deadline, has_followed).await;
+        let mut routes = core.routes();
+        if routes.lineage.restores() == restores {
+            routes.next_search = Some(Instant::now() + SEARCH_INTERVAL);
+        }
+    }
+
     async fn attempt(
         &mut self,
         node: NodeId,
@@ -178,6 +215,16 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
                 ConnectFailure::Rejected(why) => FailedAttempt::permanent(NotExecuted(None), why),
             }
         })?;
+        let is_search_due = core.routes().next_search.is_some_and(|due| due <= Instant::now());
+        if is_search_due {
+            self.search_later_generation(attempt_deadline).await;
+        }
+        if !core.routes().is_current(&connection) {
+            return Err(FailedAttempt::transient(
+                NotExecuted(None),
+                "its cluster has been restored since".into(),
+            ));
+        }
         if let Some(only) = core.only.filter(|only| *only != node) {
             let verb = if core.routes().known().contains(only) { "supplied the" } else { "has no" };
             return Err(FailedAttempt::transient(
@@ -297,15 +344,24 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         let node = connection.node;
         match connection.introduction.take() {
             // A node that has taken over the address still leads to the members.
-            Some(found) if node == expected || found.book.is_some() => {
-                connection.restores = self.admit(&SurveyReply { expected, node, found }, deadline).await?
+            Some(found) if node == expected || found.client_book().is_some() => {
+                let needs_subscription = found.book.is_none() && found.lineage != ClusterLineage::unstated();
+                connection.restores = self.admit(&SurveyReply { expected, node, found }, deadline).await?;
+                if needs_subscription {
+                    // The response is an introduction, which is taken whenever it arrives.
+                    connection.send(SUBSCRIBE, deadline).await?;
+                }
             }
             None if matches!(self.core.routes().expected, ExpectedCluster::Named(_)) => {
                 return Err(ConnectFailure::Rejected(
                     "it runs Seedfast 0.1.5, which states no name: upgrade it".into(),
                 ));
             }
-            None => self.core.routes().follow(&ClusterLineage::unstated())?,
+            None => {
+                let mut routes = self.core.routes();
+                routes.follow(&ClusterLineage::unstated())?;
+                connection.restores = routes.lineage.restores();
+            }
             Some(_) => {}
         }
         if node != expected {
@@ -333,6 +389,10 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
             if matches!(routes.expected, ExpectedCluster::Listed(_)) {
                 routes.expected = ExpectedCluster::Known(chosen.cluster);
                 routes.follow(&chosen.lineage)?;
+                if chosen.lineage.generation.is_some() {
+                    // The list may have stale nodes under the ids of the restored ones.
+                    routes.learn(&chosen);
+                }
             }
         }
         let mut routes = core.routes();

@@ -1,4 +1,7 @@
 //! Keeps a client to one installation of its cluster, and to the latest generation that it has met.
+//!
+//! Only a lineage that has formed binds the client. Any other may be of a founder that was formatted again, or of one node
+//! that was restored by mistake.
 
 use super::connection::ConnectFailure;
 use crate::stack::lineage::{ClusterLineage, LineageRelation};
@@ -11,7 +14,7 @@ pub(super) struct FollowedLineage {
 }
 
 impl FollowedLineage {
-    /// Returns the number of restores that the client has followed.
+    /// Returns how often the client has changed to another lineage.
     pub(super) fn restores(&self) -> usize {
         self.left.len()
     }
@@ -19,11 +22,22 @@ impl FollowedLineage {
     /// Checks that the client may use a node of its cluster id, and follows it to a later generation.
     pub(super) fn admit(&mut self, found: &ClusterLineage) -> Result<(), ConnectFailure> {
         let present = self.present.get_or_insert_with(|| found.clone());
-        let was_left = || self.left.iter().any(|left| left.relation(found) == LineageRelation::Same);
-        match present.relation(found) {
+        let was_left =
+            || self.left.iter().any(|left| left.is_formed && left.relation(found) == LineageRelation::Same);
+        let relation = present.relation(found);
+        if found.is_formed && !present.is_formed {
+            let former = std::mem::replace(present, found.clone());
+            if relation != LineageRelation::Same {
+                self.left.push(former);
+            }
+            return Ok(());
+        }
+        match relation {
             LineageRelation::Same => {
                 // A founder that has met no other could be of any installation.
-                if present.serials.0.is_empty() || present.serials.overlaps(&found.serials) {
+                if (present.serials.0.is_empty() && found.is_formed)
+                    || present.serials.overlaps(&found.serials)
+                {
                     present.serials.complete(found.serials.0.clone());
                 }
                 Ok(())

@@ -12,14 +12,17 @@ use crate::stack::lineage::ClusterLineage;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_node::__private::cluster::Cluster;
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 pub(super) struct ClientRoutes<T> {
     pub(super) expected: ExpectedCluster,
     pub(super) lineage: FollowedLineage,
+    /// The time from which a request first searches for a later generation. It is `None` until a node reports one.
+    pub(super) next_search: Option<Instant>,
     /// The node at which the next call begins.
     pub(super) next: NodeId,
     pub(super) list: Cluster,
-    /// The merged books of the nodes. It stays empty if the members are fixed.
+    /// The merged books of the nodes. If the members are fixed, it stays empty until a restore.
     book: ClusterBook,
     /// The nodes that serve no clients.
     internal: PeerSet,
@@ -35,6 +38,7 @@ impl<T: ClientSocket> ClientRoutes<T> {
         ClientRoutes {
             expected,
             lineage: FollowedLineage::default(),
+            next_search: None,
             next: list.replicas[0].node,
             list,
             book: ClusterBook::default(),
@@ -46,13 +50,14 @@ impl<T: ClientSocket> ClientRoutes<T> {
 
     /// Returns a copy for a client with other credentials or sockets.
     pub(super) fn without_connections<U>(&self) -> ClientRoutes<U> {
-        let ClientRoutes { next, internal, by_book, .. } = *self;
+        let ClientRoutes { next_search, next, internal, by_book, .. } = *self;
         ClientRoutes {
             expected: self.expected.clone(),
             lineage: self.lineage.clone(),
             list: self.list.clone(),
             book: self.book.clone(),
             idle: BTreeMap::new(),
+            next_search,
             next,
             internal,
             by_book,
@@ -94,6 +99,7 @@ impl<T: ClientSocket> ClientRoutes<T> {
         if self.lineage.restores() > restores {
             self.book = ClusterBook::default();
             self.by_book = PeerSet::EMPTY;
+            self.next_search = None;
             self.idle.clear();
         }
         Ok(())
@@ -106,12 +112,18 @@ impl<T: ClientSocket> ClientRoutes<T> {
 
     /// Takes the book of an admitted node, and returns whether it had anything new.
     pub(super) fn learn(&mut self, found: &NodeIntroduction) -> bool {
-        let (Ok(()), Some(book)) = (self.follow(&found.lineage), &found.book) else { return false };
+        if self.follow(&found.lineage).is_err() {
+            return false;
+        }
+        if found.is_superseded {
+            self.next_search.get_or_insert_with(Instant::now);
+        }
+        let Some(book) = found.client_book() else { return false };
         let former = self.book.clone();
         if self.book.entries.is_empty() {
             self.book = book.clone();
         }
-        self.book.merge(book);
+        self.book.merge(&book);
         self.internal = found.internal;
         let removed = former.members.and_not(self.book.members);
         self.idle.retain(|node, _| !removed.contains(*node));

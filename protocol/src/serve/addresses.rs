@@ -68,14 +68,18 @@ impl KnownAddresses {
                 definition.name
             )));
         }
+        let lineage = founding::load(identity, data)?;
+        // A restored directory continues the count of its backup. A start of this release stores serials before it is
+        // counted, and may have ended before the members could object.
+        let has_started =
+            !identity.is_restored && !incarnation::is_unused(data) && lineage.serials.0.is_empty();
         let own = ScreenedNode {
             cluster: identity.cluster,
             node: identity.node,
             journal: identity.journal(),
             founders: founders.voters(),
-            lineage: founding::load(identity, data)?,
-            // A restored directory continues the count of its backup.
-            has_started: !identity.is_restored && !incarnation::is_unused(data),
+            lineage,
+            has_started,
             has_stored_book: has_book && data.join(FILE).exists(),
         };
         let introduction = NodeIntroduction {
@@ -83,6 +87,7 @@ impl KnownAddresses {
             name: identity.name.clone(),
             founders: founders.clone(),
             lineage: own.lineage.clone(),
+            is_superseded: false,
             internal: founders.voters().and_not(definition.servers(founders.voters())),
             book: has_book.then(|| book.clone()),
             size: has_book.then_some(identity.size),
@@ -127,10 +132,16 @@ impl KnownAddresses {
         }
         let label = process_label(self.book.entries[&self.own.node].peer_address(), &self.data);
         let store = founding::store_in_background(files.clone(), self.data.clone(), self.own.journal.serial);
+        let of_screen = shared.clone();
         let screen = NodeScreen::attach(mesh, &roster, self.own.clone(), label, move |lineage| {
             store(lineage);
-            let (introduction, front_end) = &*shared;
+            let (introduction, front_end) = &*of_screen;
             introduction.borrow_mut().lineage = lineage.clone();
+            front_end.introduce(&introduction.borrow().encode());
+        });
+        screen.on_superseded(move || {
+            let (introduction, front_end) = &*shared;
+            introduction.borrow_mut().is_superseded = true;
             front_end.introduce(&introduction.borrow().encode());
         });
         (roster, screen)

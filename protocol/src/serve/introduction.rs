@@ -3,7 +3,7 @@
 //! `protocol/tests/fixtures/introduction-1` shows the text: a title, fields, an empty line, and the shapes of requests
 //! and responses. Asking is optional. A node of 0.1.5 responds as to any malformed request.
 
-use super::members::member_at;
+use super::members::{address_of, member_at};
 use crate::stack::book::{ClusterBook, parse_node};
 use crate::stack::lineage::{ClusterLineage, LineageRelation};
 use seedfast_boundary::{ClusterId, PeerSet};
@@ -20,6 +20,8 @@ pub(crate) struct NodeIntroduction {
     pub(crate) name: Option<String>,
     pub(crate) founders: Cluster,
     pub(crate) lineage: ClusterLineage,
+    /// Whether the node has met a later generation that has formed.
+    pub(crate) is_superseded: bool,
     /// The nodes that serve no clients.
     pub(crate) internal: PeerSet,
     /// It is `None` if the founders are the only nodes that the protocol can have.
@@ -39,6 +41,16 @@ impl NodeIntroduction {
         nodes.iter().filter_map(address).collect()
     }
 
+    /// Returns the book from which a client takes addresses. With fixed members, only a restore moves nodes. That book
+    /// has no members, so that the client's list still decides where requests begin.
+    pub(crate) fn client_book(&self) -> Option<ClusterBook> {
+        if self.book.is_some() || self.lineage.generation.is_none() {
+            return self.book.clone();
+        }
+        let addresses = self.founders.replicas.iter().map(|member| (member.node, address_of(member)));
+        Some(ClusterBook { members: PeerSet::EMPTY, ..ClusterBook::of_founders(addresses) })
+    }
+
     /// Whether both nodes belong to one installation of a cluster, in any generation.
     pub(crate) fn has_same_installation(&self, other: &NodeIntroduction) -> bool {
         self.cluster == other.cluster
@@ -51,6 +63,7 @@ impl NodeIntroduction {
             name,
             founders,
             lineage,
+            is_superseded,
             internal,
             book,
             size,
@@ -59,11 +72,12 @@ impl NodeIntroduction {
         let name = name.as_ref().map(|name| format!("name: {name}\n")).unwrap_or_default();
         let lineage =
             if *lineage == ClusterLineage::unstated() { String::new() } else { lineage.to_string() };
+        let superseded = if *is_superseded { "superseded: true\n" } else { "" };
         let internal: String = internal.iter().map(|node| format!("internal: {}\n", node.0)).collect();
         let book = book.as_ref().map(ClusterBook::to_string).unwrap_or_default();
         let size = size.map(|size| format!("size: {size}\n")).unwrap_or_default();
         format!(
-            "{TITLE}cluster: {cluster:032x}\n{name}founders: {founders}\n{internal}{book}{size}{lineage}\n{shapes}"
+            "{TITLE}cluster: {cluster:032x}\n{name}founders: {founders}\n{internal}{book}{size}{lineage}{superseded}\n{shapes}"
         )
     }
 
@@ -75,6 +89,7 @@ impl NodeIntroduction {
             name: field(fields, "name").map(str::to_owned),
             founders: field(fields, "founders")?.parse().ok()?,
             lineage: ClusterLineage::parse(fields).unwrap_or_else(ClusterLineage::unstated),
+            is_superseded: field(fields, "superseded") == Some("true"),
             internal: fields
                 .lines()
                 .filter_map(|line| parse_node(line.strip_prefix("internal: ")?))

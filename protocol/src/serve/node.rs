@@ -109,7 +109,8 @@ impl ServedNode {
         let mut endpoint =
             server.open_ports(known.transport_id(), me, &cluster.replicas, identification).await?;
         let differences = shapes::check_peers(&mut endpoint, definition);
-        let front_end = ClientFrontEnd::new(options.client_timeout.into());
+        let mut front_end = ClientFrontEnd::new(options.client_timeout.into());
+        front_end.needs_subscription = !definition.has_address_book();
         let (roster, screen) = known.attach(&secure, &endpoint, &front_end, &files);
         let (mesh, if_lost) = (endpoint.watch(), if_lost(definition));
         let check_accepted = || match mesh.reformatted() {
@@ -127,10 +128,25 @@ impl ServedNode {
             }
             None => Ok(()),
         };
+        let objections_end = runtime.now().monotonic + stack::MAX_START_DELAY;
         stack::join(&secure, &endpoint, roster.members().without(node)).await;
         files.flush(&runtime).await;
         check_accepted()?;
-        screen.start();
+        if identity.is_restored {
+            // Clients follow a restore only once it has formed.
+            screen.start();
+        } else {
+            // `join` has waited only for the members in this node's book. A founder that was formatted again lacks the
+            // later ones, and would refuse their objections once it has formed.
+            let clock = runtime.clone();
+            let mesh = endpoint.watch();
+            runtime.spawn(async move {
+                clock.sleep(objections_end).await;
+                if mesh.reformatted().is_none() {
+                    screen.start();
+                }
+            });
+        }
 
         let tape = flags.record.begin(node, &files).await?;
         let mut tap = RecordingTap::begin(tape, definition.name, identity.cluster, config);

@@ -1,12 +1,12 @@
 //! The connections of a node's clients, and what the host sends on them without its process.
 
-use super::{FORBIDDEN_REQUEST, INTRODUCE, STATUS};
+use super::{FORBIDDEN_REQUEST, INTRODUCE, STATUS, SUBSCRIBE};
 use seedfast_boundary::{Duration, GroupId};
 use seedfast_runtime::__private::frame::FramedRequest;
 use seedfast_runtime::__private::{Connections, HostResponder, RequestRoute, protocol_clients, serve_client};
 use seedfast_runtime::runtime::clients::{Clients, Limits};
 use seedfast_runtime::runtime::{Runtime, Stream};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 /// The connections of a node's clients. Clones refer to the same ones.
@@ -15,6 +15,8 @@ pub(crate) struct ClientFrontEnd {
     pub(crate) clients: Clients,
     pub(crate) connections: Connections,
     introduction: Rc<RefCell<Rc<str>>>,
+    /// Whether later introductions are sent only after [`SUBSCRIBE`].
+    pub(crate) needs_subscription: bool,
     /// Returns the response to [`STATUS`].
     pub(crate) status: Rc<dyn Fn() -> Vec<u8>>,
 }
@@ -24,6 +26,7 @@ struct ConnectionHost<'a> {
     front_end: &'a ClientFrontEnd,
     /// The last introduction that was sent.
     introduced: RefCell<Option<Rc<str>>>,
+    is_subscribed: Cell<bool>,
     is_forbidden: fn(&[u8]) -> bool,
 }
 
@@ -33,6 +36,7 @@ impl ClientFrontEnd {
             clients: protocol_clients(Limits { patience, ..Limits::SHIPPED }),
             connections: Connections::default(),
             introduction: Rc::default(),
+            needs_subscription: false,
             status: Rc::new(Vec::new),
         }
     }
@@ -51,7 +55,12 @@ impl ClientFrontEnd {
         stream: impl Stream,
         is_forbidden: fn(&[u8]) -> bool,
     ) {
-        let host = ConnectionHost { front_end: &self, introduced: RefCell::default(), is_forbidden };
+        let host = ConnectionHost {
+            front_end: &self,
+            introduced: RefCell::default(),
+            is_subscribed: Cell::new(!self.needs_subscription),
+            is_forbidden,
+        };
         let route = RequestRoute {
             group: GroupId(0),
             accepts: &|_| true,
@@ -67,6 +76,10 @@ impl HostResponder for ConnectionHost<'_> {
     fn respond(&self, request: &FramedRequest) -> Option<Vec<u8>> {
         match &*request.bytes {
             INTRODUCE => Some(self.take_notice()),
+            SUBSCRIBE => {
+                self.is_subscribed.set(true);
+                Some(self.take_notice())
+            }
             STATUS => Some((self.front_end.status)()),
             bytes if (self.is_forbidden)(bytes) => {
                 Some([FORBIDDEN_REQUEST, &request.sequence.to_le_bytes()].concat())
@@ -76,10 +89,12 @@ impl HostResponder for ConnectionHost<'_> {
     }
 
     fn has_notice(&self) -> bool {
-        self.introduced
-            .borrow()
-            .as_ref()
-            .is_some_and(|sent| !Rc::ptr_eq(sent, &self.front_end.introduction.borrow()))
+        self.is_subscribed.get()
+            && self
+                .introduced
+                .borrow()
+                .as_ref()
+                .is_some_and(|sent| !Rc::ptr_eq(sent, &self.front_end.introduction.borrow()))
     }
 
     fn take_notice(&self) -> Vec<u8> {

@@ -53,7 +53,7 @@ pub(crate) struct ClusterGeneration {
 pub(crate) struct ClusterLineage {
     /// It is `None` for a cluster that was never restored.
     pub(crate) generation: Option<ClusterGeneration>,
-    /// Those of the present generation.
+    /// The serials of the founders of the present generation.
     pub(crate) serials: FounderSerials,
     pub(crate) is_formed: bool,
 }

@@ -28,12 +28,15 @@ const _: () = {
 
 /// The request with which a client asks a node to introduce itself. It has no checksum, so it is no value of any type.
 pub(crate) const INTRODUCE: &[u8] = b"introduce yourself";
+/// Like [`INTRODUCE`], but a node with fixed members then also sends each later introduction. Clients of 0.1.6 need not
+/// expect those from it.
+pub(crate) const SUBSCRIBE: &[u8] = b"report each change";
 /// The request for a node's report in JSON.
 pub(crate) const STATUS: &[u8] = b"report your status";
 /// The response to an administrative request of an ordinary client. The request's sequence number follows.
 pub(crate) const FORBIDDEN_REQUEST: &[u8] = b"forbidden request";
 /// Maximum time that a node waits for its peers before it starts. Those that run connect at half this interval.
-const MAX_START_DELAY: Duration = Limits::DEFAULT.max_delay.times(2);
+pub(crate) const MAX_START_DELAY: Duration = Limits::DEFAULT.max_delay.times(2);
 const START_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Prepares the transport for a process. It waits until all `peers` have accepted this node, or those that run have had

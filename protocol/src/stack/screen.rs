@@ -42,10 +42,10 @@ pub(crate) struct ScreenedNode {
     pub(crate) cluster: ClusterId,
     pub(crate) node: NodeId,
     pub(crate) journal: JournalId,
-    /// Those of the installation. A generation has its own.
+    /// The founders of the installation. A generation has its own.
     pub(crate) founders: PeerSet,
     pub(crate) lineage: ClusterLineage,
-    /// Whether the protocol is known to have run on this directory.
+    /// Whether a release that collected no serials has run on this directory, so that its peers have had time to object.
     pub(crate) has_started: bool,
     /// Whether the book was read from the directory. If it was lost, the node's own address may be outdated.
     pub(crate) has_stored_book: bool,
@@ -55,7 +55,7 @@ pub(crate) struct NodeScreen<R: Runtime> {
     cluster: ClusterId,
     me: NodeId,
     journal: JournalId,
-    /// Those of the present generation.
+    /// The founders of the present generation.
     founders: PeerSet,
     lineage: RefCell<ClusterLineage>,
     /// Founders that were formatted again must not form with each other before the members have had time to object.
@@ -64,6 +64,7 @@ pub(crate) struct NodeScreen<R: Runtime> {
     mesh: MeshControl<R>,
     roster: NodeRoster<R>,
     store: Box<dyn Fn(&ClusterLineage)>,
+    on_superseded: Cell<Option<Box<dyn FnOnce()>>>,
 }
 
 struct NodeClaim {
@@ -128,6 +129,7 @@ impl<R: Runtime> NodeScreen<R> {
             mesh: MeshControl::of(mesh),
             roster: roster.clone(),
             store: Box::new(store),
+            on_superseded: Cell::new(None),
         });
         // A crash may have left a first contact in the transport's record after the book was overruled.
         screen.overrule(&roster.book(), PeerSet::first(MAX_NODES));
@@ -140,6 +142,21 @@ impl<R: Runtime> NodeScreen<R> {
     pub(crate) fn start(&self) {
         self.has_started.set(true);
         self.update(|_| {});
+    }
+
+    /// Sets the function that is called when this node first meets a later generation that has formed.
+    pub(crate) fn on_superseded(&self, notify: impl FnOnce() + 'static) {
+        self.on_superseded.set(Some(Box::new(notify)));
+    }
+
+    fn check_superseded(&self, other: &ClusterLineage) {
+        let is_later = self.lineage.borrow().relation(other) == LineageRelation::LaterGeneration;
+        if is_later
+            && other.is_formed
+            && let Some(notify) = self.on_superseded.take()
+        {
+            notify();
+        }
     }
 
     /// Changes the lineage, and completes it and the transport's record from each other.
@@ -194,11 +211,17 @@ impl<R: Runtime> NodeScreen<R> {
     }
 
     fn refuse(&self, NodeId(peer): NodeId, address: Option<&str>, other: &ClusterLineage) -> PeerVerdict {
+        // The restore may be a mistake or a rehearsal, beside a healthy cluster.
+        const INCOMPLETE: &str =
+            "no majority of that restore has started, so complete it, or stop the restored node";
+        self.check_superseded(other);
         let own = self.lineage.borrow();
         let advice = match own.relation(other) {
             LineageRelation::Same | LineageRelation::OtherInstallation => {
                 "stop one of the two, or correct its addresses"
             }
+            LineageRelation::EarlierGeneration if !own.is_formed => INCOMPLETE,
+            LineageRelation::LaterGeneration if !other.is_formed => INCOMPLETE,
             LineageRelation::EarlierGeneration => "stop that node, and put its directory aside",
             LineageRelation::LaterGeneration => "stop this node, and put its directory aside",
         };
@@ -328,6 +351,13 @@ impl<R: Runtime> PeerScreen for NodeScreen<R> {
             "{TITLE}cluster: {:032x}\n{lineage}stored book: {}\n{book}",
             self.cluster.0, self.has_stored_book
         )
+    }
+
+    fn note_namesake(&self, claim: &str) {
+        // A restore from one directory assigns the ids anew.
+        if let Some(claim) = NodeClaim::parse(claim).filter(|claim| claim.cluster == self.cluster) {
+            self.check_superseded(&claim.lineage);
+        }
     }
 
     fn judge(&self, peer: &ScreenedPeer<'_>) -> PeerVerdict {

@@ -1,11 +1,16 @@
 //! Other installations, stale generations and copied directories can do nothing to a cluster or its clients.
 
+use crate::connections::send;
 use crate::members::club::Request::{Echo, Lead};
 use crate::members::{ClubSite, number, set_members};
-use crate::processes::{Request, Response, Running, Site, wait_for};
-use seedfast_boundary::NodeId;
-use seedfast_protocol::CallError;
+use crate::processes::{Request, Response, Running, Site, Tally, wait_for};
+use seedfast_boundary::{NodeId, SessionId};
+use seedfast_node::__private::launcher::PATIENCE;
+use seedfast_protocol::{CallError, Client};
+use seedfast_runtime::__private::frame::put_request;
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
@@ -235,6 +240,10 @@ fn the_files_of_a_restored_node_stay_valid() {
     let node = club(&address);
     assert!(node.prints("listening").contains("rescued"));
     site.expect("status --cluster CLUSTER --timeout 60s --name live", 1, "generation: rescued");
+    // The introduction has the lines of the file.
+    let introduction = read_until(&mut ask_host(&site, "introduce yourself"), "formed: true");
+    let lineage = &founding[founding.find("founding: ").unwrap()..founding.find("checksum: ").unwrap()];
+    assert!(introduction.ends_with(lineage), "{introduction}");
     drop(node);
     assert_eq!(fs::read_to_string(site.path("data/founding")).unwrap(), founding);
     for (old, new, part) in
@@ -243,4 +252,172 @@ fn the_files_of_a_restored_node_stay_valid() {
         fs::write(site.path("data/founding"), founding.replace(old, new)).unwrap();
         club(&address).ends(2, part);
     }
+}
+
+/// Returns a connection to node 0 that has sent this request to its host.
+fn ask_host(site: &Site, request: &str) -> BufReader<TcpStream> {
+    let mut frame = Vec::new();
+    put_request(&mut frame, SessionId::NONE, 1, request.as_bytes());
+    BufReader::new(send(site.port + 1000, &frame))
+}
+
+/// Reads up to the first line that contains `part`, and returns all that was read.
+fn read_until(stream: &mut BufReader<TcpStream>, part: &str) -> String {
+    let mut bytes = Vec::new();
+    while !String::from_utf8_lossy(&bytes).contains(part) {
+        assert!(stream.read_until(b'\n', &mut bytes).unwrap() > 0);
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// Runs three founders until all have formed.
+fn found(club: &ClubSite) -> [Running; 3] {
+    let founders = [0, 1, 2].map(|node| club.serve(node, ""));
+    (0..3).for_each(|node| await_formed(&club.site, &format!("tally-data/node-{node}")));
+    founders
+}
+
+#[test]
+fn a_client_that_begins_at_a_stale_majority_finds_the_rescued_node() {
+    let club = ClubSite::new("refounding");
+    (0..3).for_each(|node| club.format(node, "--cluster CLUSTER --name live"));
+    drop(found(&club));
+    let restore = "restore --from-one tally-data/node-2 --found rescued --id 0 --cluster 0=@2 --data rescued";
+    club.expect(restore, 0, "generation `rescued`");
+    // The former list does not move the node to the former address of its id.
+    let rescued = club.start("serve --with-parent --data rescued --cluster CLUSTER");
+    rescued.prints(&club.expand("which stays at @2"));
+    await_formed(&club.site, "rescued");
+    let _stale = [0, 1].map(|node| club.serve(node, ""));
+    read_until(&mut ask_host(&club.site, "introduce yourself"), "superseded: true");
+
+    let mut clients = [club.client("CLUSTER"), club.client("CLUSTER").with_cluster_name("live")];
+    for client in &mut clients {
+        assert_eq!(client.call(&Echo(1)), number(1));
+    }
+    drop(rescued);
+    for client in clients {
+        let mut client = client.with_timeout(Duration::from_secs(1));
+        wait_for("a refusal of the stale nodes", || {
+            client.call(&Echo(1)).unwrap_err().to_string().find("an earlier generation")
+        });
+    }
+    // The report alone causes no outage, because it may be about a rehearsal.
+    assert_eq!(club.client("CLUSTER").call(&Echo(1)), number(1));
+}
+
+#[test]
+fn a_restore_accepts_neither_the_directory_of_another_backup_nor_a_blank_journal() {
+    let site = Site::new();
+    drop(site.serve(0, ""));
+    shell(&site, "cp -a tally-data/node-0 monday");
+    let node = site.serve(0, "");
+    assert_eq!(site.client().call(&ADD), Ok(Response::Number(1)));
+    drop(node);
+    shell(&site, "mv tally-data/node-0 tuesday && cp -a monday other && cp tuesday/journal other");
+    site.expect("restore --from monday --found fire", 0, "must come from one stop");
+    site.expect("restore --from other --found fire", 2, "already a data directory");
+    drop(site.serve(0, ""));
+    site.expect("restore --from tuesday --found fire", 2, "already a data directory");
+
+    fs::write(site.path("other/journal"), vec![0; 1 << 20]).unwrap();
+    let restore = "restore --from other --found fire --data new";
+    site.expect(restore, 2, "only zeros");
+    fs::write(site.path("other/journal"), vec![1; 1 << 20]).unwrap();
+    site.start_build("refounding", restore).ends(2, "cannot be restored");
+}
+
+#[test]
+fn a_sole_founder_that_was_formatted_again_exits_at_each_start() {
+    let club = ClubSite::new("club");
+    club.format(0, "--cluster 0=@0");
+    let founder = club.serve(0, "");
+    await_formed(&club.site, "tally-data/node-0");
+    club.format(1, "--join @0 --address @1");
+    let mut spare = club.serve(1, "");
+    club.ping("1=@1", 0);
+    assert_eq!(club.client("0=@0").call(&set_members(1, &[0, 1])), number(1));
+    spare.prints("the members are [0, 1]");
+    drop(founder);
+    shell(&club.site, "rm -r tally-data/node-0");
+    club.format(0, "--cluster 0=@0");
+    for _ in 0..2 {
+        club.expect("serve --with-parent --id 0", 2, "was formatted again");
+    }
+    assert_runs(&mut spare);
+}
+
+#[test]
+fn with_fixed_members_a_running_client_follows_a_restore_to_a_new_address() {
+    let club = ClubSite::new("");
+    let original = found(&club);
+    let client = Client::<Tally>::new("tally", &club.site.cluster);
+    let mut client = client.unwrap().with_timeout(PATIENCE);
+    assert_eq!(client.call(&ADD), Ok(Response::Number(1)));
+    drop(original);
+    shell(&club.site, "mv tally-data backup");
+    for node in 0..3 {
+        let restore = format!("restore --from backup/node-{node} --found fire --cluster 0=@3,1=@1,2=@2");
+        club.expect(&restore, 0, "generation `fire`");
+    }
+    let _restored = found(&club);
+    assert_eq!(client.call(&ADD), Ok(Response::Number(2)));
+}
+
+#[test]
+fn a_node_that_has_not_formed_binds_no_client_and_gets_no_healthy_node_stopped() {
+    let club = ClubSite::new("club");
+    drop(found(&club));
+    shell(&club.site, "mv tally-data/node-0 backup");
+    club.format(0, "--cluster CLUSTER --data formatted");
+    club.expect("restore --from backup --found mistake --data restored", 0, "generation `mistake`");
+    for data in ["formatted", "restored"] {
+        let lone = club.start(&format!("serve --with-parent --data {data}"));
+        lone.prints("listening");
+        let mut client = club.client("CLUSTER");
+        assert_eq!(client.call(&Echo(1)), number(1));
+        let healthy = club.serve(1, "");
+        if data == "restored" {
+            lone.prints("no majority of that restore has started");
+            healthy.prints("no majority of that restore has started");
+        }
+        drop(lone);
+        // The first request may still go to the connection of the killed node.
+        wait_for("a response of the healthy node", || client.call(&Echo(2)).ok());
+    }
+}
+
+#[test]
+fn with_fixed_members_only_a_subscriber_gets_further_introductions() {
+    let site = Site::new();
+    let _first = site.serve(0, "");
+    let mut released = ask_host(&site, "introduce yourself");
+    let mut subscriber = ask_host(&site, "report each change");
+    read_until(&mut released, "formed: false");
+    let _second = site.serve(1, "");
+    read_until(&mut subscriber, "formed: true");
+    let mut frame = Vec::new();
+    put_request(&mut frame, SessionId::NONE, 2, b"report your status");
+    put_request(&mut frame, SessionId::NONE, 3, b"introduce yourself");
+    released.get_mut().write_all(&frame).unwrap();
+    // The status is in JSON, and comes before any further introduction.
+    assert!(read_until(&mut released, "seedfast node, format 1").contains("{\""));
+}
+
+#[test]
+fn a_peer_that_has_missed_a_move_accepts_the_moved_node_once_it_has_the_new_address() {
+    let club = ClubSite::new("club");
+    let [first, second, third] = found(&club);
+    drop((second, third));
+    shell(&club.site, "cp -a tally-data/node-1 moved");
+    let moved = club.serve(1, "--data moved --address @3");
+    let book = club.site.path("tally-data/node-0/addresses");
+    wait_for("the move", || fs::read_to_string(&book).ok()?.find(&club.expand("node: 1 @3")));
+    drop(first);
+    let copy = club.serve(1, "");
+    let _third = club.serve(2, "");
+    moved.prints("two processes run as node 1");
+    drop(copy);
+    let _first = club.serve(0, "");
+    club.ping("1=@3", 2);
 }
