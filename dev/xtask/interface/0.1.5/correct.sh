@@ -7,6 +7,6 @@ for interval in timer:5000 timer:300000 timer:86400000 ticks:15000 ticks:300000;
     export CASE="${interval%:*}" DEPLOYED_MS="${interval#*:}"
     holds protocols 100
 done
-prints 'note +setting `interval-ms`'
+prints 'setting `interval-ms`'
 CASE=announcer holds protocols 100
 CASE=chain holds protocols 20
