@@ -17,8 +17,9 @@ fn project(name: &str) -> Scratch {
     let scratch = Scratch::new(name);
     scratch.put("c.toml", CLUSTER);
     scratch.put("store.py", include_str!("requests/store.py"));
-    scratch.put("app.py", include_str!("lasting/app.py"));
-    scratch.put("test_app.py", include_str!("lasting/test_app.py"));
+    // The files of 0.1.6 have these names. The type checker allows only one module `app` in the repository.
+    scratch.put("app.py", include_str!("lasting/workers.py"));
+    scratch.put("test_app.py", include_str!("lasting/test_workers.py").replace("workers as app", "app"));
     scratch
 }
 

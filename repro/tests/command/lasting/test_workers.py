@@ -2,7 +2,7 @@
 
 import unittest
 
-import app
+import workers as app
 
 
 class App(unittest.TestCase):
