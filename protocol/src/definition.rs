@@ -1,6 +1,6 @@
 //! What the simulator, the server and the replay of a recording all need of a protocol: its nodes and its settings.
 
-use crate::edition::{Demand, Edition};
+use crate::edition::{Edition, EditionDemand};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, PeerSet, Process};
 use seedfast_typed::__private::{Messaging, ServingProcess, TypeShapes, set_messaging};
@@ -167,7 +167,7 @@ pub(crate) struct ProtocolDefinition {
 
 impl ProtocolDefinition {
     /// Whether the program has agreed to a demand.
-    pub(crate) fn has_demand(&self, demand: &Demand) -> bool {
+    pub(crate) fn has_demand(&self, demand: &EditionDemand) -> bool {
         self.edition.unwrap_or(Edition::First).has(demand)
     }
 

@@ -27,7 +27,7 @@ pub enum Edition {
 }
 
 /// Something that an edition requires, and the ones before it do not.
-pub(crate) struct Demand {
+pub(crate) struct EditionDemand {
     /// The first edition that has it.
     since: Edition,
     /// A few words for the line of a report.
@@ -37,7 +37,7 @@ pub(crate) struct Demand {
     description: &'static str,
 }
 
-pub(crate) const ADMINISTRATIVE_REQUESTS: Demand = Demand {
+pub(crate) const ADMINISTRATIVE_REQUESTS: EditionDemand = EditionDemand {
     since: Edition::Second,
     summary: "a warning if any password may send an operator's request",
     description: "The warning `not-administrative`: the operator has sent a request for which \
@@ -45,12 +45,12 @@ pub(crate) const ADMINISTRATIVE_REQUESTS: Demand = Demand {
 };
 
 /// All demands, from the oldest.
-const DEMANDS: &[Demand] = &[ADMINISTRATIVE_REQUESTS];
+const DEMANDS: &[EditionDemand] = &[ADMINISTRATIVE_REQUESTS];
 
 impl Edition {
     const NEWEST: Edition = Edition::Second;
 
-    pub(crate) fn has(self, demand: &Demand) -> bool {
+    pub(crate) fn has(self, demand: &EditionDemand) -> bool {
         self >= demand.since
     }
 
