@@ -13,13 +13,17 @@ const EXPLORE: &str = "explore c.toml -j1 --rerun 0";
 const FORMER_LINES: &str = include_str!("lasting/known-0.1.6.txt");
 const LOCK: &str = "tests (no recovery): RuntimeError at migrate in app.py";
 
+/// Returns the tests as 0.1.6 ran them. The type checker allows only one module `app` in the repository.
+fn tests() -> String {
+    include_str!("lasting/test_workers.py").replace("workers as app", "app")
+}
+
 fn project(name: &str) -> Scratch {
     let scratch = Scratch::new(name);
     scratch.put("c.toml", CLUSTER);
     scratch.put("store.py", include_str!("requests/store.py"));
-    // The files of 0.1.6 have these names. The type checker allows only one module `app` in the repository.
     scratch.put("app.py", include_str!("lasting/workers.py"));
-    scratch.put("test_app.py", include_str!("lasting/test_workers.py").replace("workers as app", "app"));
+    scratch.put("test_app.py", tests());
     scratch
 }
 
@@ -64,7 +68,7 @@ fn a_former_regression_fails_until_its_former_or_its_present_kind_is_known() {
     let scratch = project("lasting-regression");
     std::fs::create_dir_all(scratch.file("seedfast-regressions/c")).unwrap();
     scratch.put("seedfast-regressions/c/a.regression", include_str!("lasting/lock-0.1.6.regression"));
-    let tests = include_str!("lasting/test_app.py").replace("test_order", "order");
+    let tests = tests().replace("test_order", "order");
     scratch.put("test_app.py", tests);
     let present = format!("lock = '^{LOCK}$'");
     for (lines, expected) in [("", "failed"), (former_line("DEL at migrate"), "known"), (&present, "known")] {
@@ -78,7 +82,7 @@ fn a_former_regression_fails_until_its_former_or_its_present_kind_is_known() {
 fn a_subcommand_is_no_key_except_in_a_former_known_line() {
     let scratch = project("lasting-subcommand");
     let app = "import os\ndef greet():\n    try: call('CLIENT SETINFO')\n    except OSError: os._exit(1)\n";
-    scratch.put("app.py", [include_str!("lasting/app.py"), app].concat());
+    scratch.put("app.py", [include_str!("lasting/workers.py"), app].concat());
     scratch.put(
         "test_app.py",
         "import app, unittest\nclass App(unittest.TestCase):\n    def test(self): app.greet()",
