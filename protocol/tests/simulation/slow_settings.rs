@@ -201,5 +201,5 @@ fn an_unknown_setting_cannot_be_always_drawn() {
 #[cfg(feature = "seeded-std")]
 #[test]
 fn control_runs_work_within_a_run_with_seeded_std() {
-    is_only_slow(with_set_clients(slow_set(15_000, 1 << 20, Some(TICK_MILLIS))));
+    is_only_slow(with_set_clients(slow_set(60_000, 1 << 20, Some(TICK_MILLIS))));
 }
