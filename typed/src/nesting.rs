@@ -52,9 +52,14 @@ struct AtDepth<'a, T>(T, DecodingBudget<'a>);
 /// Forwards the methods whose last argument is a visitor, which is one level deeper.
 macro_rules! descend {
     ($($method:ident($($name:ident: $type:ty),*))*) => {$(
+        #[inline]
         fn $method<V: Visitor<'de>>(self, $($name: $type,)* visitor: V) -> Result<V::Value, Self::Error> {
-            let budget = self.1.descend()?;
-            budget.stack.run(move || self.0.$method($($name,)* AtDepth(visitor, budget)))
+            // Only this rare path has a closure, which would keep the usual one from being inlined.
+            let stack = self.1.stack;
+            if stack.is_used_up() {
+                return stack.continue_on_next(move || self.$method($($name,)* visitor));
+            }
+            self.0.$method($($name,)* AtDepth(visitor, self.1.descend()?))
         }
     )*};
 }

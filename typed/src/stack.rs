@@ -60,12 +60,15 @@ impl GrowingStack {
         }
     }
 
-    /// Runs `work`, on a further stack if the current one is used up.
     #[inline]
-    pub(crate) fn run<T>(&self, work: impl FnOnce() -> T) -> T {
-        if stack_address() >= self.floor.get() {
-            return work();
-        }
+    pub(crate) fn is_used_up(&self) -> bool {
+        stack_address() < self.floor.get()
+    }
+
+    /// Runs `work` on a further stack.
+    #[cold]
+    #[inline(never)]
+    pub(crate) fn continue_on_next<T>(&self, work: impl FnOnce() -> T) -> T {
         let mut work = Some(work);
         let mut result = None;
         self.run_on_next(&mut || result = work.take().map(|work| work()));
