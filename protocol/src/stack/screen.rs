@@ -75,6 +75,11 @@ struct NodeClaim {
 }
 
 impl NodeClaim {
+    fn encode(&self) -> String {
+        let NodeClaim { cluster, lineage, has_stored_book, book } = self;
+        format!("{TITLE}cluster: {:032x}\n{lineage}stored book: {has_stored_book}\n{book}", cluster.0)
+    }
+
     fn parse(text: &str) -> Option<Self> {
         let text = text.strip_prefix(TITLE)?;
         Some(NodeClaim {
@@ -346,11 +351,8 @@ impl<R: Runtime> PeerScreen for NodeScreen<R> {
         for (node, entry) in &mut book.entries {
             entry.journal = self.journal_of(*node);
         }
-        let lineage = self.lineage.borrow();
-        format!(
-            "{TITLE}cluster: {:032x}\n{lineage}stored book: {}\n{book}",
-            self.cluster.0, self.has_stored_book
-        )
+        let lineage = self.lineage.borrow().clone();
+        NodeClaim { cluster: self.cluster, lineage, has_stored_book: self.has_stored_book, book }.encode()
     }
 
     fn note_namesake(&self, claim: &str) {
@@ -373,5 +375,18 @@ impl<R: Runtime> PeerScreen for NodeScreen<R> {
             // The transport refuses it for its cluster id.
             Some(_) | None => PeerVerdict::Accept,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::NodeClaim;
+
+    #[test]
+    fn a_claim_of_format_1_is_read_and_written_as_stored() {
+        let stored = include_str!("../../tests/fixtures/claim-1");
+        let claim = NodeClaim::parse(stored).expect("a claim");
+        assert!(claim.lineage.generation.is_some() && claim.has_stored_book);
+        assert_eq!(claim.encode(), stored);
     }
 }
