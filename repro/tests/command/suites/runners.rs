@@ -283,9 +283,13 @@ fn each_hook_runs_its_test_again_in_the_same_process() {
             "c.toml",
             format!("{store}\nsuite.tests = {{ command = '{command}', files = '.', hang_after = '20s' }}"),
         );
+        let symptom = match command {
+            "pytest" => "hang at test_app.py::test_leaks$",
+            _ => "Error at a.test.js:3 in a.test.js > leaks$",
+        };
         in_directory(&scratch, "explore c.toml -j1 --rerun 0")
             .exits(1)
-            .prints("(no recovery): ")
+            .prints(&format!("(no recovery): {symptom}"))
             .prints(" 0 to review");
     }
 }
