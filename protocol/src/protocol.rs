@@ -187,13 +187,6 @@ impl<S: TypedService> Protocol<S> {
 // A derived implementation would require `S: Clone`.
 impl<S> Clone for Protocol<S> {
     fn clone(&self) -> Self {
-        self.retyped()
-    }
-}
-
-impl<S> Protocol<S> {
-    /// Returns a copy with any type. Only the builder's methods and `call` depend on it.
-    pub(crate) fn retyped<T>(&self) -> Protocol<T> {
         Protocol {
             definition: self.definition.clone(),
             #[cfg(feature = "sim")]

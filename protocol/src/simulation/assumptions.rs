@@ -1,6 +1,7 @@
 //! The methods with which a [`Protocol`] states what it tolerates.
 
 use super::ClusterState;
+use super::planner::ProtocolPlanner;
 use crate::Protocol;
 use crate::definition::NodeGroup;
 use seedfast_boundary::id::MAX_NODES;
@@ -81,7 +82,7 @@ impl<S: TypedService> Protocol<S> {
     }
 }
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     /// Returns the size with which the protocol was created, unless it declares only others.
     pub(super) fn usual_size(&self) -> u8 {
         let (size, assumptions) = (self.definition.size() as u8, &self.simulation.assumptions);

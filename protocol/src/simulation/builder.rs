@@ -2,13 +2,14 @@
 
 use super::clients::ProtocolClients;
 use super::judges::{CheckedWhen, NodesJudge};
-use super::{ClientWorkload, ClientsSpec, IntoVerdict, StateJudge, nanos};
+use super::{ClientWorkload, ClientsSpec, CostBudget, DirectedTest, IntoVerdict, StateJudge, nanos};
 use crate::Protocol;
 use seedfast_boundary::Media;
 use seedfast_harness::judges::{Eventually, Judged, Judges, RunLog};
 use seedfast_harness::rules::{FaultRole, FaultRule};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draw, MILLI};
+use seedfast_runtime::transport::Limits;
 use seedfast_sim::{Probe, Scenario, Schedule};
 use seedfast_typed::{TypedProcess, TypedService};
 use std::sync::Arc;
@@ -200,6 +201,18 @@ impl<S: TypedService> Protocol<S> {
         self
     }
 
+    /// Sets the share of the seeds whose nodes run in the real loop, transport and front end. It is 5 by default. With
+    /// `edit_schedule` it is 0, because an edit means messages, and would get the segments of connections.
+    ///
+    /// # Panics
+    /// If it is above 100.
+    #[track_caller]
+    pub fn full_stack_percent(mut self, percent: u8) -> Self {
+        assert!(percent <= 100, "`full_stack_percent` is {percent}: give it 0 to 100");
+        self.simulation.full_stack_percent = Some(percent.into());
+        self
+    }
+
     /// Sets the name and the description of the scenario. Its name is that of the protocol by default.
     pub fn named(mut self, name: &'static str, about: &'static str) -> Self {
         self.simulation.processes.name = name;
@@ -214,11 +227,56 @@ impl<S: TypedService> Protocol<S> {
         self
     }
 
+    /// Begins a test in which a script injects every fault and sends every request. The protocol's judges watch it.
+    pub fn directed(self) -> DirectedTest<S> {
+        DirectedTest::new(self.planner().into_owned())
+    }
+
     /// Returns the scenarios of the command line.
     pub(crate) fn scenarios(&self) -> Vec<&'static dyn Scenario> {
-        let mut scenarios = seedfast_campaign::cli::leak([self.clone()]);
+        let mut scenarios = seedfast_campaign::cli::leak([self.planner().into_owned()]);
         scenarios.extend(&self.simulation.others);
         scenarios
+    }
+}
+
+/// Limits that only simulations have. These methods need the feature `sim`.
+impl<S: TypedService> Protocol<S> {
+    /// Declares that the nodes size their messages by `cx.limits()` and `cx.room_towards`, and work with a limit as low as
+    /// `bytes`. Some seeds then have such limits, and queues to match, so that a short run reaches them.
+    ///
+    /// # Panics
+    /// Unless it is from 16 bytes to 1 MiB.
+    #[track_caller]
+    pub fn smallest_message_limit(mut self, bytes: u32) -> Self {
+        assert!(
+            (16..=Limits::DEFAULT.frame).contains(&bytes),
+            "`smallest_message_limit` is {bytes}: give it 16 bytes to 1 MiB"
+        );
+        self.simulation.smallest_message_limit = Some(bytes);
+        self
+    }
+
+    /// Declares that the nodes size their records and checkpoints by [`TypedLog::limits`](crate::TypedLog::limits), and
+    /// work on a device of `bytes`. Some seeds then have such devices. A log needs at least 64 KiB.
+    pub fn smallest_device(mut self, bytes: u64) -> Self {
+        self.simulation.smallest_device = Some(bytes);
+        self
+    }
+}
+
+/// Costs. These methods need the feature `sim`.
+impl<S: TypedService> Protocol<S> {
+    /// Fails each seed that exceeds a budget. The protocol needs [clients](Self::clients).
+    pub fn budget(mut self, budget: CostBudget) -> Self {
+        self.simulation.costs.budget = budget;
+        self
+    }
+
+    /// Lets a run continue although its messages multiply, for a protocol that streams with a growing window.
+    pub fn allow_storms(mut self) -> Self {
+        self.simulation.costs.allows_storms = true;
+        self
     }
 }
 

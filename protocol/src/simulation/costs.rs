@@ -3,12 +3,10 @@
 use super::phases::RunPhases;
 use super::slow_settings::TimeDependence;
 use super::{SimulationSpec, nanos};
-use crate::Protocol;
 use seedfast_harness::__private::time_stretch;
 use seedfast_sim::__private::{FailureRecord, MeasuredCosts, NodeTraffic, StormThreshold, add_costs};
 use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
-use seedfast_typed::TypedService;
 use std::time::Duration;
 
 const LATENCY: &str = "latency";
@@ -65,21 +63,6 @@ impl CostBudget {
     }
 }
 
-/// Costs. These methods need the feature `sim`.
-impl<S: TypedService> Protocol<S> {
-    /// Fails each seed that exceeds a budget. The protocol needs [clients](Self::clients).
-    pub fn budget(mut self, budget: CostBudget) -> Self {
-        self.simulation.costs.budget = budget;
-        self
-    }
-
-    /// Lets a run continue although its messages multiply, for a protocol that streams with a growing window.
-    pub fn allow_storms(mut self) -> Self {
-        self.simulation.costs.allows_storms = true;
-        self
-    }
-}
-
 /// Follows the requests of all clients.
 #[derive(Default)]
 pub(super) struct RequestMeter {
@@ -132,7 +115,7 @@ pub(super) fn time_dependence(failure: &FailureRecord) -> Option<TimeDependence>
 /// The rules for the costs of a run, and its result.
 #[derive(Clone, Default)]
 pub(super) struct CostJudge {
-    budget: CostBudget,
+    pub(super) budget: CostBudget,
     pub(super) allows_storms: bool,
     pub(super) storm_threshold: StormThreshold,
     /// Number of operations of the workload.

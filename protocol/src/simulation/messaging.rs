@@ -1,7 +1,7 @@
 //! What a plan decides about the messages of a protocol: their kinds, and how readily ordered links break.
 
 use super::nodes::RunningNodes;
-use crate::Protocol;
+use super::planner::ProtocolPlanner;
 use crate::definition::ProtocolDefinition;
 use seedfast_boundary::Duration;
 use seedfast_campaign::panics::quietly;
@@ -15,7 +15,7 @@ use seedfast_typed::__private::{LINK_TIMEOUT, LINK_TIMER};
 const LINK_TIMEOUTS: [u64; 5] = [0, 0, SHORTEST_LINK_TIMEOUT, 200, 500];
 pub(super) const SHORTEST_LINK_TIMEOUT: u64 = 90;
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     /// Kinds are part of a trace, so only plans with this key have the new ones. Bundles of 0.1.5 lack it.
     pub(super) fn set_kinds(&self, plan: &mut RunPlan) {
         let spec = &self.simulation;
@@ -39,7 +39,7 @@ impl<S> Protocol<S> {
 
     /// Returns the definition for one run.
     pub(super) fn planned_definition(&self, plan: &RunPlan) -> Result<ProtocolDefinition, String> {
-        let mut definition = self.definition.clone();
+        let mut definition = ProtocolDefinition::clone(&self.definition);
         if definition.messaging.is_ordered && !self.simulation.max_message_delays.is_empty() {
             return Err(
                 "`ordered_links` resends messages, so `max_message_delay` cannot hold: remove one of them"

@@ -18,6 +18,7 @@ mod nodes;
 mod operator;
 mod phases;
 mod pilot;
+mod planner;
 mod scenario;
 mod scene;
 mod settings;

@@ -4,7 +4,7 @@
 
 use super::full_stack::reconnection_time;
 use super::{SimulationSpec, nanos};
-use crate::Protocol;
+use super::planner::ProtocolPlanner;
 use seedfast_harness::__private::{ProtocolSearch, SeedFocus, TimerProfile, time_stretch};
 use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
 use seedfast_sim::__private::{PlanKey, RunPlan};
@@ -156,7 +156,7 @@ impl SimulationSpec {
     }
 }
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     /// Draws a plan that follows the assumptions and the timers.
     pub(super) fn searching_plan(&self, seed: u64) -> RunPlan {
         let (spec, timers) = (&self.simulation, self.timers());

@@ -4,7 +4,7 @@
 //! each node is isolated, if the families allow it, so that its timeouts expire.
 //! Plans store all that follows from it, so a bundle needs no pilot run.
 
-use crate::Protocol;
+use super::planner::ProtocolPlanner;
 use seedfast_boundary::Instant;
 use seedfast_campaign::__private::within_watchdog;
 use seedfast_harness::__private::TimerProfile;
@@ -41,7 +41,7 @@ impl TraceSink for PilotTrace {
     }
 }
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     pub(super) fn timers(&self) -> &TimerProfile {
         self.simulation.pilot.0.get_or_init(|| {
             let isolated_at = self
@@ -51,7 +51,7 @@ impl<S> Protocol<S> {
                 .families
                 .contains(&FaultFamily::Partitions)
                 .then_some(ISOLATED_AT);
-            let copy: Protocol<()> = self.retyped();
+            let copy = self.clone().into_owned();
             // Any command may draw a plan. If a turn never returns, the run of the seed reports that.
             let trace = within_watchdog(move || copy.pilot_trace(isolated_at)).unwrap_or_default();
             let events = TraceReader::new(&trace).into_iter().flatten().map_while(Result::ok);
@@ -63,8 +63,9 @@ impl<S> Protocol<S> {
     }
 
     fn pilot_trace(mut self, isolated_at: Option<Nanos>) -> Vec<u8> {
-        self.simulation.judges.clear();
-        self.simulation.processes.judges = Default::default();
+        let spec = self.simulation.to_mut();
+        spec.judges.clear();
+        spec.processes.judges = Default::default();
         let nodes = self.usual_size();
 
         let mut plan = self.unedited_plan(nodes, None, 0);

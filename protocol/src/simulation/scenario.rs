@@ -11,7 +11,8 @@ use super::messaging::{SHORTEST_LINK_TIMEOUT, faulty_link_timeout};
 use super::nodes::RunningNodes;
 use super::phases::{PINNED, RunPhases};
 use super::scene::{ProtocolScene, extension};
-use crate::{NodeConfig, NodeOrigin, Protocol};
+use super::planner::ProtocolPlanner;
+use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{Geometry, Media, NodeId, PeerSet};
 use seedfast_harness::__private::{FaultBudget, ProcessSpec, ProtocolSearch, add_clients};
 use seedfast_harness::sampler::{Draws, environment};
@@ -35,7 +36,7 @@ fn number(plan: &RunPlan, key: PlanKey) -> u64 {
     plan.get(&key).unwrap_or_default()
 }
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     fn simulated_geometry(&self, plan: &RunPlan) -> Geometry {
         let drawn = if number(plan, PlanKey::DeviceIsNvm) == 0 { Media::Disk } else { Media::Nvm };
         let small = self.simulation.smallest_device.filter(|_| number(plan, PlanKey::SmallDevice) > 0);
@@ -114,7 +115,7 @@ impl<S> Protocol<S> {
     }
 }
 
-impl<S> Scenario for Protocol<S> {
+impl Scenario for ProtocolPlanner<'_> {
     fn name(&self) -> &'static str {
         self.simulation.pins.name.unwrap_or(self.simulation.processes.name)
     }
@@ -187,7 +188,7 @@ impl<S> Scenario for Protocol<S> {
     }
 }
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     pub(super) fn protocol_scene(&self, plan: &RunPlan, seed: u64) -> Result<ProtocolScene, String> {
         LibraryHost::around(seed, |host| self.hosted_scene(plan, seed, host))
     }

@@ -2,7 +2,7 @@
 
 use super::phases::TIMEOUTS_PER_RECOVERY;
 use super::slow_settings::{OutlyingValue, SlowSettings};
-use crate::Protocol;
+use super::planner::ProtocolPlanner;
 use crate::definition::ProtocolSetting;
 use seedfast_harness::__private::SettingRanges;
 use seedfast_harness::sampler::{Draws, MILLI};
@@ -24,7 +24,7 @@ pub(super) struct PinnedSettings {
     /// The name of the scenario with its `--set`. Draws keep the plain name, so a seed keeps its faults.
     pub(super) name: Option<&'static str>,
     /// The protocol with all other settings pinned to their deployed values. It has its own timers.
-    deployed: OnceLock<Arc<Protocol<()>>>,
+    deployed: OnceLock<Arc<ProtocolPlanner<'static>>>,
 }
 
 // A copy of a protocol may be changed further.
@@ -38,7 +38,7 @@ fn is_deployed(plan: &RunPlan) -> bool {
     plan.get(&PlanKey::DeployedSettings).is_some_and(|number| number > 0)
 }
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     /// Returns the settings that some seeds give their deployed values.
     fn deployable_settings(&self) -> impl Iterator<Item = (&'static str, &ProtocolSetting)> {
         let all = self.definition.settings.iter().map(|(name, setting)| (*name, setting));
@@ -92,11 +92,11 @@ impl<S> Protocol<S> {
     }
 
     /// Returns the protocol with the deployed values of all settings that can have them.
-    pub(super) fn deployed(&self) -> &Arc<Protocol<()>> {
+    pub(super) fn deployed(&self) -> &Arc<ProtocolPlanner<'static>> {
         self.simulation.pins.deployed.get_or_init(|| {
-            let mut deployed = self.retyped();
+            let mut deployed = self.clone().into_owned();
             for (name, setting) in self.deployable_settings() {
-                deployed.simulation.pins.values.insert(name, setting.default);
+                deployed.simulation.to_mut().pins.values.insert(name, setting.default);
             }
             Arc::new(deployed)
         })
@@ -118,16 +118,16 @@ impl<S> Protocol<S> {
         &self,
         name: &'static str,
         values: &BTreeMap<&str, &str>,
-    ) -> Result<Protocol<()>, String> {
-        let mut pinned = self.retyped();
-        pinned.simulation.pins.name = Some(name);
+    ) -> Result<ProtocolPlanner<'static>, String> {
+        let mut pinned = self.clone().into_owned();
+        pinned.simulation.to_mut().pins.name = Some(name);
         for (setting, text) in values {
             let setting = self.definition.setting_named(setting.trim())?;
             let value = text
                 .trim()
                 .parse()
                 .map_err(|_| format!("--set: `{text}` is no value of `{setting}`: write a whole number"))?;
-            pinned.simulation.pins.values.insert(setting, value);
+            pinned.simulation.to_mut().pins.values.insert(setting, value);
         }
         Ok(pinned)
     }

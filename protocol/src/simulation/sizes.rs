@@ -1,11 +1,10 @@
 //! The sizes of a run: the seeds with small limits, and the largest items of all others.
 
-use crate::Protocol;
+use super::planner::ProtocolPlanner;
 use seedfast_harness::sampler::Draws;
 use seedfast_runtime::transport::Limits;
 use seedfast_sim::__private::{FailureRecord, MeasuredSize, PlanKey, RunPlan, SizedItem, add_size};
 use seedfast_sim::evidence::Evidence;
-use seedfast_typed::TypedService;
 
 /// The share of the seeds with each small limit, for a protocol that has declared it.
 const SMALL_PERCENT: u64 = 25;
@@ -16,32 +15,7 @@ const MESSAGE_FACTORS: [u64; 5] = [1, 1, 4, 16, 64];
 const MIN_GROWTH: u64 = 24;
 const MIN_STEPS: usize = 3;
 
-/// Limits that only simulations have. These methods need the feature `sim`.
-impl<S: TypedService> Protocol<S> {
-    /// Declares that the nodes size their messages by `cx.limits()` and `cx.room_towards`, and work with a limit as low as
-    /// `bytes`. Some seeds then have such limits, and queues to match, so that a short run reaches them.
-    ///
-    /// # Panics
-    /// Unless it is from 16 bytes to 1 MiB.
-    #[track_caller]
-    pub fn smallest_message_limit(mut self, bytes: u32) -> Self {
-        assert!(
-            (16..=Limits::DEFAULT.frame).contains(&bytes),
-            "`smallest_message_limit` is {bytes}: give it 16 bytes to 1 MiB"
-        );
-        self.simulation.smallest_message_limit = Some(bytes);
-        self
-    }
-
-    /// Declares that the nodes size their records and checkpoints by [`TypedLog::limits`](crate::TypedLog::limits), and
-    /// work on a device of `bytes`. Some seeds then have such devices. A log needs at least 64 KiB.
-    pub fn smallest_device(mut self, bytes: u64) -> Self {
-        self.simulation.smallest_device = Some(bytes);
-        self
-    }
-}
-
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     pub(super) fn draw_limits(&self, plan: &mut RunPlan, draws: &Draws) {
         let mut draw = draws.of("message limit");
         if let Some(smallest) = self.simulation.smallest_message_limit.filter(|_| draw.percent(SMALL_PERCENT))

@@ -12,7 +12,7 @@
 //! A missed deadline needs only the first. A failure that no time can explain, such as a false invariant, gets none.
 
 use super::nanos;
-use crate::Protocol;
+use super::planner::ProtocolPlanner;
 use seedfast_campaign::__private::add_note;
 use seedfast_harness::sampler::SECOND;
 use seedfast_sim::__private::{FailureIdentity, FailureRecord, PlanRun, RunPlan, run_plan};
@@ -113,7 +113,7 @@ impl TraceSink for TraceBudget {
 /// The control runs of one run in which some deployed values are outside of their simulated ranges.
 pub(super) struct SlowSettings {
     /// The protocol with the deployed values pinned, so that a control run has no control runs itself.
-    protocol: Arc<Protocol<()>>,
+    protocol: Arc<ProtocolPlanner<'static>>,
     plan: RunPlan,
     seed: u64,
     /// The time without progress that the simulated values may take.
@@ -127,7 +127,7 @@ pub(super) struct SlowSettings {
 
 impl SlowSettings {
     pub(super) fn new(
-        protocol: Arc<Protocol<()>>,
+        protocol: Arc<ProtocolPlanner<'static>>,
         plan: &RunPlan,
         seed: u64,
         recovery: Nanos,
@@ -218,8 +218,8 @@ impl SlowSettings {
     }
 
     fn run_control(&self, changes: &ControlChanges) -> ControlOutcome {
-        let mut protocol: Protocol<()> = self.protocol.retyped();
-        let pins = &mut protocol.simulation.pins;
+        let mut protocol = ProtocolPlanner::clone(&self.protocol);
+        let pins = &mut protocol.simulation.to_mut().pins;
         pins.values.extend(&changes.values);
         pins.final_wait = changes.wait;
         let mut plan = self.plan.clone();

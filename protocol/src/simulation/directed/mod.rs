@@ -14,7 +14,10 @@ pub use requests::ScriptedRequest;
 
 use super::nanos;
 use super::phases::RunPhases;
+use super::planner::ProtocolPlanner;
+#[cfg(doc)]
 use crate::Protocol;
+use crate::definition::ProtocolDefinition;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_campaign::__private::{judge_directed, name_with_settings};
 use seedfast_harness::sampler::{MILLI, SECOND, environment};
@@ -23,6 +26,7 @@ use seedfast_sim::{Fault, Nanos, Network, Scenario, Turns};
 use seedfast_typed::__private::with_large_stack;
 use seedfast_typed::TypedService;
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 
 /// The latency of every link. It is constant, so that messages arrive in order unless the test holds one.
 const LATENCY: Nanos = MILLI;
@@ -32,7 +36,7 @@ const MIN_TIMEOUT: Nanos = 10 * SECOND;
 /// A directed test that has not begun. [`Protocol::directed`] creates it.
 #[must_use = "nothing runs before `run` is called"]
 pub struct DirectedTest<S> {
-    protocol: Protocol<S>,
+    protocol: ProtocolPlanner<'static>,
     seed: u64,
     nodes: u8,
     spares: u8,
@@ -40,25 +44,24 @@ pub struct DirectedTest<S> {
     timeout: Option<Nanos>,
     has_workload: bool,
     has_recovery: bool,
+    service: PhantomData<fn() -> S>,
 }
 
-impl<S: TypedService> Protocol<S> {
-    /// Begins a test in which a script injects every fault and sends every request. The protocol's judges watch it.
-    pub fn directed(self) -> DirectedTest<S> {
+impl<S: TypedService> DirectedTest<S> {
+    pub(super) fn new(protocol: ProtocolPlanner<'static>) -> Self {
         DirectedTest {
             seed: 0,
-            nodes: self.usual_size(),
+            nodes: protocol.usual_size(),
             spares: 0,
             settings: BTreeMap::new(),
             timeout: None,
             has_workload: false,
             has_recovery: true,
-            protocol: self,
+            protocol,
+            service: PhantomData,
         }
     }
-}
 
-impl<S: TypedService> DirectedTest<S> {
     /// Sets the seed of the nodes' randomness and of their disks' latencies; 0 by default.
     pub fn seed(mut self, seed: u64) -> Self {
         self.seed = seed;
@@ -147,7 +150,7 @@ impl<S: TypedService> DirectedTest<S> {
         let mut cluster = DirectedCluster {
             nodes: scene.running.clone(),
             size: plan.schedule().nodes,
-            definition: protocol.definition.clone(),
+            definition: ProtocolDefinition::clone(&protocol.definition),
             timeout: self.timeout.unwrap_or(recovery.max(MIN_TIMEOUT)),
             holds: Vec::new(),
             requests: Vec::new(),
@@ -175,11 +178,11 @@ impl<S: TypedService> DirectedTest<S> {
             schedule.faults.push(TimedFault::new(schedule.end + 1, Fault::Heal));
             schedule.end += nanos(protocol.simulation.processes.judges.longest_wait()) + grace + SECOND;
         }
-        judge_directed(Box::new(self.protocol.retyped::<()>()), protocol.name(), self.seed, live)
+        judge_directed(Box::new(self.protocol.clone()), protocol.name(), self.seed, live)
     }
 
     /// Returns a plan without faults, in which the last client is the script.
-    fn plan(&self, protocol: &Protocol<()>) -> Result<RunPlan, String> {
+    fn plan(&self, protocol: &ProtocolPlanner<'_>) -> Result<RunPlan, String> {
         let workload = protocol.simulation.clients.as_ref().filter(|_| self.has_workload);
         let clients = workload.map_or(0, |clients| usize::from(clients.count)) + 1;
         let nodes = usize::from(self.nodes) + usize::from(self.spares);

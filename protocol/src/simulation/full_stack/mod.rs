@@ -20,12 +20,11 @@ pub(super) use links::ClientLinks;
 pub(super) use node::StackNode;
 pub(super) use turns::InnerTurns;
 
-use crate::Protocol;
+use crate::simulation::planner::ProtocolPlanner;
 use seedfast_harness::sampler::{Draws, SECOND};
 use seedfast_runtime::transport::Limits;
 use seedfast_sim::__private::{PlanKey, RunPlan};
 use seedfast_sim::Nanos;
-use seedfast_typed::TypedService;
 
 const PEER_PORT: u16 = 7300;
 const CLIENT_PORT: u16 = 8300;
@@ -44,21 +43,7 @@ pub(super) fn reconnection_time(faults: Nanos) -> Nanos {
     faults.min(MAX_RETRANSMISSION_DELAY) + Limits::DEFAULT.hello.as_nanos()
 }
 
-impl<S: TypedService> Protocol<S> {
-    /// Sets the share of the seeds whose nodes run in the real loop, transport and front end. It is 5 by default. With
-    /// `edit_schedule` it is 0, because an edit means messages, and would get the segments of connections.
-    ///
-    /// # Panics
-    /// If it is above 100.
-    #[track_caller]
-    pub fn full_stack_percent(mut self, percent: u8) -> Self {
-        assert!(percent <= 100, "`full_stack_percent` is {percent}: give it 0 to 100");
-        self.simulation.full_stack_percent = Some(percent.into());
-        self
-    }
-}
-
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     /// Draws whether a seed runs the full stack.
     pub(super) fn draw_full_stack(&self, plan: &mut RunPlan, draws: &Draws) {
         let spec = &self.simulation;

@@ -4,7 +4,7 @@
 //! So the limits have to hold after any sequence of the changes that are pending or in doubt.
 
 use super::RequestPurpose;
-use crate::Protocol;
+use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::PeerSet;
 
 /// The number of possible memberships beyond which the operator requests no further change.
@@ -67,7 +67,7 @@ pub(super) fn outcomes(present: PeerSet, changes: &[MemberUpdate]) -> Vec<PeerSe
     found
 }
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     /// Returns the numbers of members of the first type that a cluster may have, in ascending order.
     pub(super) fn member_counts(&self, founders: u8) -> Vec<usize> {
         let assumptions = &self.simulation.assumptions;

@@ -5,7 +5,7 @@
 mod rivals;
 
 use super::{ActionScope, OperatorSpec, RequestPurpose};
-use crate::Protocol;
+use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::__private::{ProtocolSearch, SeedFocus};
@@ -45,7 +45,7 @@ const STRAY_PERCENT: u64 = 15;
 /// The number of steps of each kind from which triggers draw.
 const TRIGGERED_STEPS: usize = 6;
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     /// Whether the operator replaces a node that has lost its disk. Until then, that node is permanently down.
     pub(super) fn replaces_nodes(&self) -> bool {
         self.operator_changes_members() && self.simulation.assumptions.down_limit().is_some()

@@ -16,6 +16,7 @@ pub(super) use cluster::OperatedCluster;
 pub(super) use incarnations::turn_on_new_disk;
 
 use super::RequestId;
+use crate::simulation::planner::ProtocolPlanner;
 use crate::Protocol;
 use seedfast_boundary::{Buffer, BufferMut, NodeId, PeerSet};
 use seedfast_typed::{Disposition, TypedProcess, TypedService, decode, encode};
@@ -275,7 +276,7 @@ impl<S: TypedService> Protocol<S> {
     }
 }
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     pub(super) fn operator_changes_members(&self) -> bool {
         self.simulation.operator.as_ref().is_some_and(OperatorSpec::changes_members)
     }

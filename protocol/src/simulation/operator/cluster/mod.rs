@@ -11,7 +11,8 @@ use crate::simulation::clients::ClientVerdict;
 use crate::simulation::members::listed;
 use crate::simulation::nodes::{NodePhase, RunningNodes};
 use crate::simulation::phases::RunPhases;
-use crate::{NodeOrigin, Protocol};
+use crate::simulation::planner::ProtocolPlanner;
+use crate::NodeOrigin;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::__private::FaultBudget;
 use seedfast_sim::__private::{FailureRecord, OperatorStep, OperatorVerb, OperatorWork, PlanKey, RunPlan};
@@ -78,7 +79,7 @@ fn check_step(step: &OperatorStep, operator: Option<&OperatorSpec>) -> Result<()
     Err(format!("the plan needs {missing}: add it again"))
 }
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     /// Prepares a run, unless its plan has fixed members and no operator.
     pub(in crate::simulation) fn operated_cluster(
         &self,

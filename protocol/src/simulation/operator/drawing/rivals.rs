@@ -6,7 +6,7 @@
 //! trip, and the operator carries a pending one to the next leader.
 
 use super::OperationsDraft;
-use crate::Protocol;
+use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::__private::ProtocolSearch;
 use seedfast_harness::sampler::generic::FaultFamily;
@@ -28,7 +28,7 @@ const ROUND: u64 = 4;
 /// The greatest latency of the moving voter, as in seeds with triggers.
 const LONGEST_LATENCY: Nanos = 100 * MILLI;
 
-impl<S> Protocol<S> {
+impl ProtocolPlanner<'_> {
     /// Whether rival changes take the place of the default faults of a seed.
     pub(in crate::simulation) fn draws_rivals(
         &self,
