@@ -82,18 +82,22 @@ impl ProcessSpec {
         seed: u64,
     ) -> RunPlan {
         let draws = Draws::new(self.name, seed);
-        let mut schedule = match search {
-            Some(search) => {
-                self.surface_during(nodes, search.window.clone()).schedule_of_protocol(search, &draws)
-            }
-            None => self.surface(nodes).schedule_of_processes(&draws),
+        let surface = match search {
+            Some(search) => self.surface_during(nodes, search.window.clone()),
+            None => self.surface(nodes),
         };
+        let (mut schedule, kind) = surface.schedule_of_seed(search, &draws);
         // A process that halts after an error of its disk is restarted, as a service manager would do.
         schedule.restart_halted_after = Some(100 * MILLI);
         let parameters = settings.iter().map(|(name, range)| {
             (PlanKey::named(name), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))
         });
-        RunPlan::new(schedule, parameters.chain([(PlanKey::OwnDiskDraws, 1)]).collect_map())
+        let mut plan = RunPlan::new(schedule, parameters.chain([(PlanKey::OwnDiskDraws, 1)]).collect_map());
+        // The plans of the released samplers get no further key.
+        if search.is_some() {
+            plan.set(PlanKey::SeedKind(kind.name.to_owned()), 0);
+        }
+        plan
     }
 
     /// Returns the numbers towards which shrinking moves those of a plan.

@@ -367,6 +367,9 @@ pub(crate) fn summary(
             }
         }
     }
+    if let Some(kind) = case.plan.seed_kind() {
+        let _ = writeln!(text, "  seed kind    {}", kind.escape_debug());
+    }
     let simulated = seedfast_boundary::Duration::from_nanos(outcome.sim_nanos);
     let _ = writeln!(text, "  simulated    {simulated}, {} messages delivered", outcome.delivered);
     let (events, bytes) = (count(outcome.events, "event"), count(outcome.trace_bytes, "byte"));

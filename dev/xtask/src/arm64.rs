@@ -28,7 +28,7 @@ pub(crate) fn run(args: &Arm64Args) -> TaskResult {
     }
     let native = args.binary.as_deref().map_or_else(|| build(Flavour::DEBUG), |path| Ok(Binary::at(path)))?;
     let bundle = record_bundle(&native)?;
-    let emulated = build_emulated()?;
+    let (emulated, raft) = build_emulated()?;
 
     let trace = replay(&native, &bundle, "x86-64")?;
     if replay(&emulated, &bundle, "arm64")? != trace {
@@ -39,30 +39,48 @@ pub(crate) fn run(args: &Arm64Args) -> TaskResult {
     }
     println!("a bundle from x86-64 replays on arm64 with the same {} bytes of trace", trace.len());
 
-    // The third file of hashes is for programs, which run only on x86-64.
-    let golden = ["golden", "toy", "paxos", "--binary"].map(OsStr::new);
-    crate::task_with(golden.into_iter().chain([emulated.path.as_os_str()])).inspect_err(|_| {
+    // The fourth file of hashes is for programs, which run only on x86-64.
+    let golden = ["golden", "toy", "paxos", "raft"].map(OsStr::new);
+    let programs =
+        [OsStr::new("--binary"), emulated.path.as_os_str(), OsStr::new("--raft"), raft.as_os_str()];
+    crate::task_with(golden.into_iter().chain(programs)).inspect_err(|_| {
         eprintln!("if `cargo xtask golden` passes, the platform is the cause: do not bless these hashes");
     })
 }
 
-/// Builds the simulator for arm64, and returns a script that starts it in the emulator.
-fn build_emulated() -> TaskResult<Binary> {
+/// Builds the simulator and the program with the hashes of Raft for arm64, and returns scripts that start them in the emulator.
+fn build_emulated() -> TaskResult<(Binary, PathBuf)> {
     package(EMULATOR, "qemu-user", None)?;
     package(C_COMPILER, "gcc-aarch64-linux-gnu", None)?;
     package(&format!("{SYSROOT}/include/stdlib.h"), "libc6-dev-arm64-cross", None)?;
     let mut cargo = cross::cargo("build", TARGET)?;
-    cargo.args(["--quiet", "-p", "seedfast", "--no-default-features", "--features", "contracts"]);
+    cargo.args([
+        "--quiet",
+        "-p",
+        "seedfast",
+        "-p",
+        "example-raft",
+        "--bin",
+        "seedfast",
+        "--example",
+        "golden",
+    ]);
+    cargo.args(["--no-default-features", "--features", "seedfast/contracts,example-raft/sim"]);
     shell::run(cargo.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", C_COMPILER))?;
 
-    let path = cross::directory().join("seedfast-arm64");
-    let program = format!("$(dirname \"$0\")/{TARGET}/debug/seedfast");
+    let seedfast = Binary { path: write_script("seedfast-arm64", "seedfast")? };
+    Ok((seedfast, write_script("raft-arm64", "examples/golden")?))
+}
+
+fn write_script(name: &str, program: &str) -> TaskResult<PathBuf> {
+    let path = cross::directory().join(name);
+    let program = format!("$(dirname \"$0\")/{TARGET}/debug/{program}");
     // Under emulation, a long seed takes more than the watchdog's usual minute.
     let watchdog = r#"[ "$1" != replay ] || set -- "$@" --watchdog 1h"#;
     let start = format!(r#"exec {EMULATOR} -L {SYSROOT} "{program}" "$@""#);
     shell::write(&path, format!("#!/bin/sh\n{watchdog}\n{start}\n"))?;
     shell::text(shell::command("chmod").arg("+x").arg(&path))?;
-    Ok(Binary { path })
+    Ok(path)
 }
 
 /// Returns the path of a new bundle of a failure.

@@ -4,7 +4,7 @@
 //! always moves with its timer, so a protocol that compares deadlines sees them pass.
 
 use super::drawing::ScheduleDraft;
-use super::search::{ProtocolSearch, SeedFocus};
+use super::search::ProtocolSearch;
 use super::{FaultShape, RuleSurface};
 use crate::sampler::Draw;
 use EarlyPattern::{Partition, Restart, Single, Wave};
@@ -58,7 +58,7 @@ const LOSS: [Ppm; 4] = [0, 0, 100_000, 250_000];
 impl ProtocolSearch<'_> {
     /// Returns how long a backoff may delay the recovery, if it can double while the clocks race.
     pub fn backoff_time(&self) -> Option<Nanos> {
-        (self.focus == Some(SeedFocus::EarlyTimers) && self.timers.may_back_off)
+        (self.kind().races_clocks && self.timers.may_back_off)
             .then(|| 2 * SPEEDUP * (self.window.end - self.window.start))
     }
 }

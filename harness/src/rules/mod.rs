@@ -4,9 +4,10 @@
 //! - `shapes` turns a [`FaultShape`] and a node into faults
 //! - `defaults` draws the rules of a seed for the families that the scenario has not steered
 //! - `failovers` replaces those of some seeds by a rolling outage of replicas
-//! - `triggers` draws faults that follow rare events instead, and `shares` says how many seeds of a protocol get which
+//! - `triggers` draws faults that follow rare events instead
 //! - `reordering` only delays messages, in some of those seeds
-//! - `search` adds to those what the assumptions and timers of a protocol allow: `combined`, `early_timers` and `lasting`
+//! - `combined`, `early_timers` and `lasting` draw what the assumptions and timers of a protocol allow
+//! - `kinds` is the table that says which seeds get which of all these, and `search` executes it
 //! - `programs` lets a cluster of programs add default faults of its own
 //! - `drawing` turns rules into the entries of a schedule
 //! - `tracker` resolves roles and moments during a run
@@ -16,13 +17,13 @@ mod defaults;
 pub(crate) mod drawing;
 mod early_timers;
 pub(crate) mod failovers;
+pub(crate) mod kinds;
 pub(crate) mod lasting;
 mod operators;
 pub(crate) mod programs;
 mod reordering;
 pub(crate) mod search;
 mod shapes;
-mod shares;
 pub(crate) mod spec;
 #[cfg(test)]
 mod tests;

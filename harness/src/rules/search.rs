@@ -1,45 +1,26 @@
-//! The faults of a protocol whose assumptions and timers are known: a kind of seed, and further faults on top of any kind.
-//!
-//! `docs/protocols/search.md` has the same shares, which follow `examples/deep-bugs`.
+//! Draws the faults of a seed from the tables of `kinds.rs`.
 
 use super::RuleSurface;
 use super::drawing::ScheduleDraft;
+use super::kinds::{SEED_ADDITIONS, SEED_KINDS};
+use super::spec::FaultSpec;
+use super::triggers::TriggerPattern;
 use crate::assumptions::declared::FaultAssumptions;
-use crate::sampler::{Draws, environment};
+use crate::sampler::{Draw, Draws};
 use crate::timers::TimerProfile;
 use seedfast_boundary::PeerSet;
 use seedfast_sim::__private::RunSchedule;
+use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Nanos, Network};
+use std::cell::Cell;
+use std::ops::Range;
 
-/// The share of the seeds without a focus whose main fault is that links change.
-const ONLY_LINKS_PERCENT: u64 = 8;
-/// The shares of all seeds that get each further fault. Restarts and links are rarer, because they tend to undo what
-/// triggers have prepared.
-const DUPLICATES_PERCENT: u64 = 20;
-const CLOCKS_PERCENT: u64 = 25;
-const RESTARTS_PERCENT: u64 = 10;
-const LINKS_PERCENT: u64 = 8;
-/// The share of the seeds against leases that have quick restarts, at which a node may discard a promise.
-const LEASE_RESTARTS_PERCENT: u64 = 40;
-/// The share of the seeds that end steadily which have a lasting fault.
-const LASTING_PERCENT: u64 = 85;
-/// The share of those that aim it at the node in focus, which is usually the leader.
-const AIMED_PERCENT: u64 = 50;
-
-/// A kind of seed for which the faults and the clients work together.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum SeedFocus {
-    /// Timers fire early on a noisy network, and the requests are spread over the many terms.
-    EarlyTimers,
-    /// Links change, the clocks of the smaller side are slow, and the clients wait for a failover.
-    Leases,
-    /// There are no default faults, because a restart or an election would reset what leaks.
-    Leaks,
-}
-
-/// What a seed of a protocol draws its faults from, beside its families and its rules.
+/// What is known about one seed of a protocol before its faults are drawn.
 pub struct ProtocolSearch<'a> {
+    /// The draws of the seed.
+    pub draws: &'a Draws,
+    /// The families and the rules.
+    pub faults: &'a FaultSpec,
     /// What the protocol has declared.
     pub assumptions: &'a FaultAssumptions,
     /// The nodes of each type.
@@ -51,63 +32,221 @@ pub struct ProtocolSearch<'a> {
     /// The time to which this seed scales its faults.
     pub timeout: Nanos,
     /// The time in which faults are injected.
-    pub window: std::ops::Range<Nanos>,
-    /// Whether the cluster has to serve steadily at the end. Only these seeds have lasting faults.
-    pub ends_steady: bool,
+    pub window: Range<Nanos>,
     /// Whether the run may choose the node of a lasting fault.
     pub may_aim: bool,
-    /// What replaces the usual kinds of seeds, if the families allow it.
-    pub focus: Option<SeedFocus>,
+    /// Whether the seed is a long run.
+    pub is_long: bool,
+    /// Whether an operator adds and removes nodes in this seed.
+    pub has_member_changes: bool,
+}
+
+/// The seeds whose draw by `key`, a number below `total`, is in `range`. Rows with one key divide one draw among them.
+pub struct SeedShare {
+    pub(super) key: &'static str,
+    pub(super) range: Range<u64>,
+    pub(super) total: u64,
+}
+
+/// A precondition of a row. A scenario without a [`ProtocolSearch`] meets none.
+pub(super) struct SeedCondition {
+    #[cfg_attr(not(test), expect(dead_code, reason = "a test writes it into the manual"))]
+    pub(super) text: &'static str,
+    pub(super) holds: fn(&ProtocolSearch<'_>) -> bool,
+}
+
+/// A distribution of faults, with the behaviour of the clients and the operator that suits it.
+pub struct SeedKind {
+    /// Its name in reports and in the manual.
+    pub name: &'static str,
+    pub(super) share: SeedShare,
+    pub(super) requires: &'static [SeedCondition],
+    /// Its faults, in the words of the manual.
+    pub summary: &'static str,
+    /// Draws its faults and those of the user's rules. If the families forbid them, the next kind draws instead.
+    pub(super) draw: fn(&SeedDraft<'_>) -> Option<RunSchedule>,
+    pub(super) additions: AdditionChoice,
+    /// Adds the faults that follow the timeout. It runs after the additions.
+    pub(super) finish: fn(&mut ScheduleDraft<'_>, &ProtocolSearch<'_>),
+    /// How the clients behave.
+    pub clients: ClientPattern,
+    /// How the operator behaves.
+    pub operator: OperatorPattern,
+    /// Whether clocks may run many times too fast.
+    pub(super) races_clocks: bool,
+}
+
+/// The additions that seeds of one kind may get.
+pub(super) enum AdditionChoice {
+    All,
+    AllBut(&'static SeedAddition),
+    None,
+}
+
+/// How the clients of a seed behave.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ClientPattern {
+    /// They follow their workload.
+    Usual,
+    /// They spread their requests over many terms, and give up an attempt soon.
+    Paced,
+    /// They offer each write to the other servers, and then read from the former one.
+    AwaitFailover,
+}
+
+/// How the operator of a seed behaves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum OperatorPattern {
+    /// It draws any of its steps.
+    Usual,
+    /// It mostly lets a few nodes join and leave, again and again.
+    Churn,
+    /// It requests rival changes on the two sides of a partition.
+    Rivals,
+}
+
+/// Something that a share of the seeds gets beside the faults of their kind.
+pub struct SeedAddition {
+    /// Its name in the manual.
+    pub name: &'static str,
+    /// The seeds that get it.
+    pub share: SeedShare,
+    pub(super) requires: &'static [SeedCondition],
+    /// Its description in the manual.
+    pub summary: &'static str,
+    /// Adds its faults. If it changes only the clients or the length of the run, the planner asks for it instead.
+    pub(super) draw: Option<fn(&mut ScheduleDraft<'_>, &ProtocolSearch<'_>, &mut Draw)>,
+}
+
+/// What the draw of a kind gets.
+pub(super) struct SeedDraft<'a> {
+    pub(super) surface: &'a RuleSurface<'a>,
+    pub(super) search: Option<&'a ProtocolSearch<'a>>,
+    pub(super) draws: &'a Draws,
+}
+
+impl SeedShare {
+    pub(super) const fn percent(key: &'static str, range: Range<u64>) -> Self {
+        SeedShare { key, range, total: 100 }
+    }
+
+    /// Whether it contains a seed.
+    pub fn contains(&self, draws: &Draws) -> bool {
+        self.range.contains(&draws.of(self.key).between(0, self.total - 1))
+    }
+
+    /// Returns the numbers of its key that follow the one which selects the seeds.
+    pub(super) fn further_draws(&self, draws: &Draws) -> Draw {
+        let mut draw = draws.of(self.key);
+        draw.between(0, self.total - 1);
+        draw
+    }
+}
+
+impl SeedKind {
+    /// The values of the fields that a row leaves out.
+    pub(super) const USUAL: SeedKind = SeedKind {
+        name: "",
+        share: SeedShare::percent("", 0..0),
+        requires: &[],
+        summary: "",
+        draw: |_| None,
+        additions: AdditionChoice::All,
+        finish: |_, _| (),
+        clients: ClientPattern::Usual,
+        operator: OperatorPattern::Usual,
+        races_clocks: false,
+    };
+
+    /// Returns the rows that may take a seed, in their order.
+    fn candidates(
+        search: Option<&ProtocolSearch<'_>>,
+        draws: &Draws,
+    ) -> impl Iterator<Item = &'static SeedKind> {
+        SEED_KINDS.iter().filter(move |kind| {
+            let is_possible = search.map_or(kind.requires.is_empty(), |search| search.meets(kind.requires));
+            is_possible && kind.share.contains(draws)
+        })
+    }
+}
+
+impl ProtocolSearch<'_> {
+    /// Returns the kind that the clients and the operator follow, even if the families forbid its faults.
+    pub fn kind(&self) -> &'static SeedKind {
+        SeedKind::candidates(Some(self), self.draws).next().expect("the last kind takes every seed")
+    }
+
+    /// Whether the seed has drawn an addition.
+    pub fn has(&self, addition: &SeedAddition) -> bool {
+        addition.share.contains(self.draws) && self.meets(addition.requires)
+    }
+
+    fn meets(&self, conditions: &[SeedCondition]) -> bool {
+        conditions.iter().all(|condition| (condition.holds)(self))
+    }
+}
+
+impl SeedDraft<'_> {
+    /// Returns a schedule without default faults.
+    pub(super) fn calm(&self) -> RunSchedule {
+        self.surface.schedule_with(self.draws, &|_| ())
+    }
+
+    pub(super) fn rounds(&self) -> RunSchedule {
+        self.surface.schedule_with(self.draws, &|draft| draft.add_defaults(self.draws))
+    }
+
+    pub(super) fn with_triggers(&self, pattern: TriggerPattern) -> Option<RunSchedule> {
+        self.with_faults(&|draft| draft.add_triggers(pattern, &mut self.draws.of("triggers")))
+    }
+
+    /// Returns a schedule with the default faults of `add`, unless that returns false because they are forbidden.
+    pub(super) fn with_faults(&self, add: &dyn Fn(&mut ScheduleDraft<'_>) -> bool) -> Option<RunSchedule> {
+        let is_allowed = Cell::new(false);
+        let schedule = self.surface.schedule_with(self.draws, &|draft| is_allowed.set(add(draft)));
+        is_allowed.get().then_some(schedule)
+    }
 }
 
 impl RuleSurface<'_> {
-    pub(crate) fn schedule_of_protocol(&self, search: &ProtocolSearch<'_>, draws: &Draws) -> RunSchedule {
-        if search.focus == Some(SeedFocus::Leaks) {
-            return self.schedule_with(draws, &|_| ());
+    /// Draws a schedule for processes, and returns it with the kind that has drawn its faults.
+    pub(crate) fn schedule_of_seed(
+        &self,
+        search: Option<&ProtocolSearch<'_>>,
+        draws: &Draws,
+    ) -> (RunSchedule, &'static SeedKind) {
+        let seed = SeedDraft { surface: self, search, draws };
+        let (schedule, kind) = SeedKind::candidates(search, draws)
+            .find_map(|kind| Some(((kind.draw)(&seed)?, kind)))
+            .expect("the last kind takes every seed");
+        match search {
+            Some(search) => (self.completed(schedule, kind, search), kind),
+            None => (schedule, kind),
         }
-        let chosen = |purpose, percent| {
-            let mut draw = draws.of(purpose);
-            draw.percent(percent).then_some(draw)
+    }
+
+    /// Adds what needs the timeout and the assumptions of a protocol.
+    fn completed(&self, schedule: RunSchedule, kind: &SeedKind, search: &ProtocolSearch<'_>) -> RunSchedule {
+        let omitted = match kind.additions {
+            AdditionChoice::All => None,
+            AdditionChoice::AllBut(addition) => Some(addition.name),
+            AdditionChoice::None => return schedule,
         };
-        let has_early_timers = search.focus == Some(SeedFocus::EarlyTimers) && self.allows_early_timers();
-        let tests_leases = search.focus == Some(SeedFocus::Leases);
-        let only_links = chosen("only links", if tests_leases { 100 } else { ONLY_LINKS_PERCENT })
-            .filter(|_| !has_early_timers && self.allows_changing_links());
-        let schedule = match has_early_timers || only_links.is_some() {
-            true => self.schedule_with(draws, &|_| ()),
-            false => self.schedule_of_processes(draws),
-        };
-        let mut draft =
-            ScheduleDraft { surface: self, phases: &self.phases(&mut draws.of("phases")), schedule };
+        let phases = self.phases(&mut search.draws.of("phases"));
+        let mut draft = ScheduleDraft { surface: self, phases: &phases, schedule };
         for rule in draft.schedule.faults.iter_mut().filter_map(|timed| timed.fault.triggers_mut()) {
             rule.timeout = Some(search.timeout);
             rule.is_renewed = true;
         }
-        if search.ends_steady {
-            // Their delays outlast the heal, and may rightly cause elections.
-            draft.schedule.network = Network::lan();
-            draft.schedule.disk = environment::calm_disk();
-            if let Some(draw) = &mut chosen("lasting faults", LASTING_PERCENT) {
-                let prefers_focus = search.may_aim && draws.of("aimed impairment").percent(AIMED_PERCENT);
-                draft.add_lasting_faults(search, prefers_focus, draw);
+        for addition in SEED_ADDITIONS {
+            if let Some(add) = addition.draw
+                && omitted != Some(addition.name)
+                && search.has(addition)
+            {
+                add(&mut draft, search, &mut addition.share.further_draws(search.draws));
             }
         }
-        if let Some(draw) = &mut chosen("duplicates", DUPLICATES_PERCENT) {
-            draft.add_duplicates(search, draw);
-        }
-        if let Some(draw) = &mut chosen("clock jumps", CLOCKS_PERCENT) {
-            draft.add_clock_jumps(search.timeout, draw);
-        }
-        let restarts_percent = if tests_leases { LEASE_RESTARTS_PERCENT } else { RESTARTS_PERCENT };
-        if let Some(draw) = &mut chosen("quick restarts", restarts_percent) {
-            draft.add_quick_restarts(search.timeout, draw);
-        }
-        if let Some(draw) = &mut only_links.or_else(|| chosen("changing links", LINKS_PERCENT)) {
-            draft.add_changing_links(search.timeout, tests_leases, draw);
-        }
-        if has_early_timers {
-            draft.add_early_timers(search, &mut draws.of("early timers"));
-        }
+        (kind.finish)(&mut draft, search);
         draft.schedule.faults.shared_sort_by_key(|timed| timed.at);
         draft.schedule
     }

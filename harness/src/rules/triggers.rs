@@ -8,10 +8,10 @@ mod tests;
 use super::defaults::ROUND;
 use super::drawing::ScheduleDraft;
 use super::programs::default_targets;
-use super::shares::SeedKind;
 use super::{FaultShape, HostKind, RuleSurface};
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, Draws, MILLI, environment};
+pub(super) use distributions::TriggerPattern;
 use distributions::{draw_rule, of_programs};
 use seedfast_sim::__private::TriggerAction::{
     self, Crash, CrashAll, CrashAndDelay, CrashInWrite, Delay, Hold, Isolate, IsolateAndStall, Mute, Pause,
@@ -134,8 +134,8 @@ impl RuleSurface<'_> {
 
 impl ScheduleDraft<'_> {
     /// Adds the triggers of a kind of seed to each phase. Returns false if it has none that the scenario allows.
-    pub(super) fn add_triggers(&mut self, kind: SeedKind, draw: &mut Draw) -> bool {
-        draw_rule(kind, self.surface.mix.nodes, draw).is_some_and(|rule| self.add_trigger_rule(rule, draw))
+    pub(super) fn add_triggers(&mut self, pattern: TriggerPattern, draw: &mut Draw) -> bool {
+        self.add_trigger_rule(draw_rule(pattern, self.surface.mix.nodes, draw), draw)
     }
 
     fn add_trigger_rule(&mut self, mut rule: TriggerRule, draw: &mut Draw) -> bool {

@@ -75,7 +75,8 @@ impl FaultMix<'_> {
     }
 
     fn draw(&self, draws: &Draws) -> RunSchedule {
-        let mut schedule = RuleSurface::of_processes(self, &RuleBook::default()).schedule_of_processes(draws);
+        let (mut schedule, _) =
+            RuleSurface::of_processes(self, &RuleBook::default()).schedule_of_seed(None, draws);
         draw_pace(&mut schedule, draws);
         schedule
     }

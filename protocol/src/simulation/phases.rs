@@ -3,9 +3,11 @@
 //! A seed draws these into numbers of its plan, and a scene reads them from there. A plan without them runs as in 0.1.5.
 
 use super::full_stack::reconnection_time;
-use super::{SimulationSpec, nanos};
 use super::planner::ProtocolPlanner;
-use seedfast_harness::__private::{ProtocolSearch, SeedFocus, TimerProfile, time_stretch};
+use super::{SimulationSpec, nanos};
+use seedfast_harness::__private::{
+    ClientPattern, FAILOVER, IDLE_ENDING, LONG_RUN, ProtocolSearch, STEADY_ENDING, TimerProfile, time_stretch,
+};
 use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
 use seedfast_sim::__private::{PlanKey, RunPlan};
 use seedfast_sim::Nanos;
@@ -13,20 +15,8 @@ use std::ops::Range;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-/// One seed in this many is long, by this factor. They find leaks, and what grows with the log.
-const SEEDS_PER_LONG: u64 = 250;
+/// The factor by which a long seed is longer.
 const LONG_FACTOR: u64 = 16;
-/// The share of the long seeds without default faults.
-const LEAKS_PERCENT: u64 = 40;
-/// The shares of the seeds with each ending, for a protocol that has stated what it tolerates.
-const STEADY_PERCENT: u64 = 12;
-const IDLE_PERCENT: u64 = 25;
-/// The share of the seeds with early timers, if the protocol permits them. Otherwise it may have leases, which get the second.
-const EARLY_TIMERS_PERCENT: u64 = 30;
-const LEASES_PERCENT: u64 = 15;
-/// The share of the other seeds whose clients wait for a failover.
-const FAILOVER_PERCENT: u64 = 8;
-
 /// The least default time without progress that is a stall.
 const DEFAULT_RECOVERY: Nanos = 10 * SECOND;
 /// A correct protocol may need a few of its longest timers to recover, and leave a few requests without a response meanwhile.
@@ -145,7 +135,7 @@ impl SimulationSpec {
         // A judge that was written for an earlier release may rely on the time of the heal.
         let may_read_time = self.has_own_judge || self.processes.judges.has_predicate();
         let has_bounds = self.max_duration().is_some() || (may_read_time && self.assumptions.is_empty());
-        let is_long = draws.of("long seed").between(1, SEEDS_PER_LONG) == 1 && !has_bounds;
+        let is_long = LONG_RUN.share.contains(draws) && !has_bounds;
         // The product of both factors would outgrow the default device.
         let end = if is_long { length.max(LONG_FACTOR * usual) } else { length };
         let window = MILLI..end;
@@ -164,30 +154,23 @@ impl ProtocolPlanner<'_> {
         let nodes = spec.assumptions.size(self.definition.size() as u8, &mut draws.of("size"));
         let (timeout, length) = spec.draw_scale(timers, &mut draws.of("timeout"));
         let (window, is_long) = spec.draw_window(nodes, length, &draws);
-        let is_declared = spec.assumptions.lasting.is_some();
-        let (focus, percent) = match spec.assumptions.is_safe_with_any_timing {
-            _ if is_long => (SeedFocus::Leaks, LEAKS_PERCENT),
-            true => (SeedFocus::EarlyTimers, EARLY_TIMERS_PERCENT),
-            false => (SeedFocus::Leases, LEASES_PERCENT),
-        };
-        let focus = draws.of("focus").percent(percent).then_some(focus);
         let search = ProtocolSearch {
-            focus,
+            draws: &draws,
+            faults: &spec.processes.faults,
             assumptions: &spec.assumptions,
             groups: &self.node_groups(nodes),
             max_message_delay: spec.max_message_delays.iter().copied().min().map(nanos),
             timers,
             timeout,
             window,
-            ends_steady: is_declared && draws.of("steady ending").percent(STEADY_PERCENT),
+            is_long,
+            has_member_changes: self.operator_changes_members()
+                && self.draw_spares(nodes, true, &draws).is_some(),
             // Such clients doubt the results of a node that will be impaired, so the plan has to name it.
             may_aim: !spec.clients.as_ref().is_some_and(|clients| clients.allows_local_writes),
         };
-        // Like leaks, rival changes need a run without the default faults.
-        let calm = self.draws_rivals(nodes, &search, &draws).then_some(SeedFocus::Leaks);
-        let of_faults = ProtocolSearch { focus: calm.or(focus), window: search.window.clone(), ..search };
-        let mut plan = self.unedited_plan(nodes, Some(&of_faults), seed);
-        self.draw_operations(&mut plan, &search, &draws);
+        let mut plan = self.unedited_plan(nodes, Some(&search), seed);
+        self.draw_operations(&mut plan, &search);
         plan.set(PlanKey::TimeoutMillis, timers.main() / MILLI);
         plan.set(PlanKey::LongestTimerMillis, timers.longest() / MILLI);
         if search.window.end != nanos(spec.processes.faults.duration) {
@@ -204,16 +187,15 @@ impl ProtocolPlanner<'_> {
             plan.set(PlanKey::OperationsKept, LONG_FACTOR * clients.operations);
         }
         // A judge of lines with a deadline may wait for the effect of a request.
-        let may_idle =
-            is_declared && !spec.judges.is_empty() && spec.processes.judges.longest_wait().is_zero();
-        let may_fail_over = nodes > 1 && !is_long && !spec.processes.faults.families.is_empty();
-        let awaits_failover =
-            focus.map_or(draws.of("failover").percent(FAILOVER_PERCENT), |focus| focus == SeedFocus::Leases);
+        let may_idle = !spec.judges.is_empty() && spec.processes.judges.longest_wait().is_zero();
+        let may_fail_over = nodes > 1 && !spec.processes.faults.families.is_empty();
+        let pattern = search.kind().clients;
+        let awaits_failover = pattern == ClientPattern::AwaitFailover || search.has(&FAILOVER);
         let choices = [
-            (PlanKey::EndsSteady, search.ends_steady),
-            (PlanKey::EndsIdle, may_idle && draws.of("idle ending").percent(IDLE_PERCENT)),
+            (PlanKey::EndsSteady, search.has(&STEADY_ENDING)),
+            (PlanKey::EndsIdle, may_idle && search.has(&IDLE_ENDING)),
             (PlanKey::AwaitsFailover, may_fail_over && awaits_failover),
-            (PlanKey::PacesRequests, focus == Some(SeedFocus::EarlyTimers)),
+            (PlanKey::PacesRequests, pattern == ClientPattern::Paced),
         ];
         for (key, _) in choices.into_iter().filter(|(_, is_chosen)| *is_chosen) {
             plan.set(key, 1);

@@ -62,7 +62,11 @@ impl<S> Scenario for Protocol<S> {
         self.planner().pinned()
     }
 
-    fn with_parameters(&self, name: &'static str, values: &BTreeMap<&str, &str>) -> Option<Result<Box<dyn Scenario>, String>> {
+    fn with_parameters(
+        &self,
+        name: &'static str,
+        values: &BTreeMap<&str, &str>,
+    ) -> Option<Result<Box<dyn Scenario>, String>> {
         self.planner().with_parameters(name, values)
     }
 

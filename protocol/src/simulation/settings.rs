@@ -1,8 +1,8 @@
 //! The values of a protocol's settings in a seed: drawn from their ranges, as deployed, or pinned with `--set`.
 
 use super::phases::TIMEOUTS_PER_RECOVERY;
-use super::slow_settings::{OutlyingValue, SlowSettings};
 use super::planner::ProtocolPlanner;
+use super::slow_settings::{OutlyingValue, SlowSettings};
 use crate::definition::ProtocolSetting;
 use seedfast_harness::__private::SettingRanges;
 use seedfast_harness::sampler::{Draws, MILLI};

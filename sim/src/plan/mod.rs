@@ -75,6 +75,13 @@ impl RunPlan {
         self.has(&PlanKey::WriteBack) && self.numbers.keys().any(|key| matches!(key, PlanKey::Instances(_)))
     }
 
+    /// Returns the name of the kind of seed that has drawn it, if it is from that table.
+    pub fn seed_kind(&self) -> Option<&str> {
+        self.numbers
+            .keys()
+            .find_map(|key| if let PlanKey::SeedKind(name) = key { Some(name.as_str()) } else { None })
+    }
+
     /// Returns a setting or a parameter.
     pub fn get(&self, key: &PlanKey) -> Option<u64> {
         self.numbers.get(key).copied()

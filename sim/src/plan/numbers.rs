@@ -148,6 +148,8 @@ keys! {
         DrawnTests "test-error-mentions",
     }
     with_subject {
+        /// Names the kind of seed that has drawn the faults. It is 0, so that shrinking keeps it, and has no effect on the trace.
+        SeedKind(String) "seedfast-kind.",
         /// The number of instances of a program that run.
         Instances(String) "instances.",
         /// The number of operations that the workload of a program draws.

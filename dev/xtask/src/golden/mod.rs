@@ -1,7 +1,7 @@
 //! Golden hashes: XXH3-128 of the traces of 100 seeds over all scenarios, so that no commit changes them unnoticed.
 //!
 //! The hashes of the toy protocol pin the simulator and its interface to processes, so they never change. Those of
-//! Paxos and of the [`programs`] may change in a commit that gives the reason.
+//! Paxos, of the example Raft and of the [`programs`] may change in a commit that gives the reason.
 
 mod programs;
 
@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use twox_hash::XxHash3_128;
 
 /// The files in `dev/xtask/golden/`, without their extension.
-const FILES: [&str; 3] = ["toy", "paxos", "programs"];
+const FILES: [&str; 4] = ["toy", "paxos", "raft", "programs"];
 /// Total number of seeds of the scenarios that are not toys.
 const SEEDS: usize = 100;
 /// Number of seeds of each toy scenario.
@@ -28,6 +28,9 @@ pub(crate) struct GoldenArgs {
     /// Use this `seedfast` instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
+    /// Use this build of `examples/raft/examples/golden.rs` instead of building one
+    #[arg(long, value_name = "FILE")]
+    raft: Option<PathBuf>,
     /// Compile the pinned program again, after a change of its sources (needs a C compiler)
     #[arg(long, requires = "bless")]
     compile: bool,
@@ -48,6 +51,7 @@ pub(crate) fn run(args: &GoldenArgs) -> TaskResult {
         let (top, table) = match name {
             "toy" => (TOY_TOP, table(&binary, &toys, TOY_SEEDS)?),
             "paxos" => (PAXOS_TOP, table(&binary, &others, SEEDS.div_ceil(others.len().max(1)))?),
+            "raft" => (RAFT_TOP, raft_table(args.raft.clone())?),
             _ => (PROGRAMS_TOP, programs::table(&binary)?),
         };
         if args.bless {
@@ -79,6 +83,10 @@ const TOY_TOP: &str = "\
 const PAXOS_TOP: &str = "\
 # XXH3-128 of the traces: scenario, seed, hash. Written by `cargo xtask golden --bless`, in a commit that gives the reason.
 ";
+const RAFT_TOP: &str = "\
+# The example Raft: a kind of seed or a setting, the first scenario and seed that have it, and the hash of that trace.
+# Written by `cargo xtask golden --bless`, in a commit that gives the reason.
+";
 const PROGRAMS_TOP: &str = "\
 # The traces of the cluster files in programs/: a file, its parameter, and a seed with its XXH3-128 or a range of seeds with
 # their `trace_hash_sum`. Written by `cargo xtask golden --bless`, in a commit that gives the reason.
@@ -96,6 +104,19 @@ fn table(binary: &Binary, scenarios: &[String], each: usize) -> TaskResult<HashL
         }
     }
     Ok(table)
+}
+
+/// The program finds its seeds itself, so a new kind of seed needs no change here.
+fn raft_table(program: Option<PathBuf>) -> TaskResult<HashLines> {
+    let program = match program {
+        Some(program) => program,
+        None => {
+            // With the features of the tests, whose build has this program.
+            shell::run(shell::cargo().args(["build", "--quiet", "--workspace", "--example", "golden"]))?;
+            shell::target().join("debug/examples/golden")
+        }
+    };
+    Ok(shell::text(&mut shell::command(program))?.lines().map(str::to_owned).collect())
 }
 
 fn file(name: &str) -> PathBuf {

@@ -4,7 +4,6 @@
 //! timeout, which the world learns during the run. The sets of actions are small, because a deep bug needs the same action
 //! several times, and any other one tends to undo what those have prepared.
 
-use crate::rules::shares::SeedKind;
 use crate::sampler::Draw;
 use seedfast_sim::__private::TriggerAction::{
     self, Crash, CrashAll, CrashAndDelay, CrashInWrite, Delay, Hold, Isolate, IsolateAndStall, Mute, Pause,
@@ -41,20 +40,28 @@ const DELAYED_PERCENT: u64 = 12;
 /// The share of the seeds with stalls in which the node is also cut off.
 const ISOLATED_STALL_PERCENT: u64 = 85;
 
-/// Draws a rule without its duration and its limits, unless this kind of seed has no triggers.
-pub(super) fn draw_rule(kind: SeedKind, nodes: u8, draw: &mut Draw) -> Option<TriggerRule> {
-    let (mut rule, syncs): (_, &[RelativeTime]) = match kind {
-        SeedKind::TriggeredCuts => (cuts(draw), &[0, 30]),
-        SeedKind::TriggeredCrashes => (crashes(draw), &[0, 30, 150]),
-        SeedKind::TriggeredStalls => (stalls(draw), &[150, 150, 300]),
-        SeedKind::LateMessages => (late_messages(draw), &[0, 30]),
-        SeedKind::Rounds | SeedKind::Reordering | SeedKind::RollingOutage => return None,
+/// What the triggers of a seed mostly do.
+#[derive(Clone, Copy)]
+pub(in crate::rules) enum TriggerPattern {
+    Cuts,
+    Crashes,
+    Stalls,
+    LateMessages,
+}
+
+/// Draws a rule without its duration and its limits.
+pub(super) fn draw_rule(pattern: TriggerPattern, nodes: u8, draw: &mut Draw) -> TriggerRule {
+    let (mut rule, syncs): (_, &[RelativeTime]) = match pattern {
+        TriggerPattern::Cuts => (cuts(draw), &[0, 30]),
+        TriggerPattern::Crashes => (crashes(draw), &[0, 30, 150]),
+        TriggerPattern::Stalls => (stalls(draw), &[150, 150, 300]),
+        TriggerPattern::LateMessages => (late_messages(draw), &[0, 30]),
     };
     rule.syncs = vec![draw.one_of(syncs); nodes.into()];
     if draw.percent(DELAYED_PERCENT) {
         rule.times.delay = 2 * rule.latency;
     }
-    Some(rule)
+    rule
 }
 
 /// The timers of a program say little about the delays that it tolerates, so links and disks keep their speed.

@@ -2,7 +2,6 @@
 
 use crate::judges::{Judged, LineRule, LineSelector};
 use crate::process_cluster::ProcessCluster;
-use crate::rules::shares::SHARES;
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{MILLI, SECOND};
 use seedfast_boundary::wal::Wal;
@@ -284,16 +283,6 @@ fn some_seeds_only_reorder_messages_if_the_scenario_allows_it() {
     for seed in (0..200).filter(|seed| only_reorders(&beacons(), *seed)) {
         trace_of(&bounded, seed, &bounded.plan_typed(seed));
     }
-}
-
-#[test]
-fn the_manual_has_the_table_of_shares() {
-    let page =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/protocols/search.md")).unwrap();
-    let share = |line: &str| line.split(" | ").nth(1)?.strip_suffix(" %")?.parse::<u64>().ok();
-    let shares: Vec<u64> = page.lines().skip_while(|line| share(line).is_none()).map_while(share).collect();
-    assert_eq!(shares, SHARES.map(|(_, share)| share));
-    assert_eq!(shares.iter().sum::<u64>(), 100);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::{ActionScope, OperatorSpec, RequestPurpose};
 use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_harness::__private::{ProtocolSearch, SeedFocus};
+use seedfast_harness::__private::{OperatorPattern, ProtocolSearch};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
 use seedfast_sim::__private::{
@@ -92,21 +92,16 @@ impl ProtocolPlanner<'_> {
     }
 
     /// Adds the steps and the lost disks to a plan that has its faults.
-    pub(in crate::simulation) fn draw_operations(
-        &self,
-        plan: &mut RunPlan,
-        search: &ProtocolSearch<'_>,
-        draws: &Draws,
-    ) {
+    pub(in crate::simulation) fn draw_operations(&self, plan: &mut RunPlan, search: &ProtocolSearch<'_>) {
         let Some(founders) = plan.get(&PlanKey::Founders) else { return };
         let all = PeerSet::first(plan.schedule().nodes.into());
         let founders = PeerSet::first(founders as usize);
         let candidates = self.node_groups(plan.schedule().nodes)[0];
-        let mut draw = draws.of("operator");
+        let mut draw = search.draws.of("operator");
+        let pattern = search.kind().operator;
         let exposed = self.exposed_to_crashes(all);
         let survives_losses = self.replaces_nodes() || self.definition.recovers_lost_data;
-        let churn_percent =
-            if search.focus == Some(SeedFocus::EarlyTimers) { CHURN_PERCENT.0 } else { CHURN_PERCENT.1 };
+        let churn_percent = if pattern == OperatorPattern::Churn { CHURN_PERCENT.0 } else { CHURN_PERCENT.1 };
         let has_churn = draw.percent(churn_percent)
             && self
                 .simulation
@@ -141,7 +136,7 @@ impl ProtocolPlanner<'_> {
             entries: Vec::new(),
             history: vec![(0, founders)],
         };
-        let has_triggers = if self.draws_rivals(founders.len() as u8, search, draws) {
+        let has_triggers = if pattern == OperatorPattern::Rivals {
             draft.add_rivals(&search.window);
             false
         } else if has_churn {

@@ -16,8 +16,8 @@ pub(super) use cluster::OperatedCluster;
 pub(super) use incarnations::turn_on_new_disk;
 
 use super::RequestId;
-use crate::simulation::planner::ProtocolPlanner;
 use crate::Protocol;
+use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::{Buffer, BufferMut, NodeId, PeerSet};
 use seedfast_typed::{Disposition, TypedProcess, TypedService, decode, encode};
 use std::any::{Any, TypeId, type_name};

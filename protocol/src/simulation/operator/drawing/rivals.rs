@@ -6,53 +6,23 @@
 //! trip, and the operator carries a pending one to the next leader.
 
 use super::OperationsDraft;
-use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_harness::__private::ProtocolSearch;
-use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_harness::sampler::{Draws, MILLI};
+use seedfast_harness::__private::RIVALS_TIMEOUTS;
+use seedfast_harness::sampler::MILLI;
 use seedfast_sim::__private::{OperatorStep, TimedFault};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Fault, Nanos, Network};
 use std::ops::Range;
 
-/// Their share of the operated seeds that have no other purpose.
-const RIVALS_PERCENT: u64 = 25;
-/// The share of them that first make the size even. Only then can two single changes have disjoint majorities.
+/// The share of these seeds that first make the size even. Only then can two single changes have disjoint majorities.
 const EVEN_PERCENT: u64 = 85;
 /// The number of drawn changes of which a side gets the one that suits it best.
 const PROPOSALS: usize = 8;
 /// The times for the first election and for a round, in timeouts.
-const PRELUDE: u64 = 2;
-const ROUND: u64 = 4;
+const PRELUDE: u64 = RIVALS_TIMEOUTS.0;
+const ROUND: u64 = RIVALS_TIMEOUTS.1;
 /// The greatest latency of the moving voter, as in seeds with triggers.
 const LONGEST_LATENCY: Nanos = 100 * MILLI;
-
-impl ProtocolPlanner<'_> {
-    /// Whether rival changes take the place of the default faults of a seed.
-    pub(in crate::simulation) fn draws_rivals(
-        &self,
-        founders: u8,
-        search: &ProtocolSearch<'_>,
-        draws: &Draws,
-    ) -> bool {
-        let faults = &self.simulation.processes.faults;
-        let families = [FaultFamily::Partitions, FaultFamily::Messages];
-        let is_allowed = families.iter().all(|family| faults.families.contains(family))
-            && !faults.book.spared.iter().any(|(_, family)| families.contains(family))
-            && faults.book.rules.is_empty()
-            && search.max_message_delay.is_none();
-        let has_room = search.groups[0].len() > 2
-            && search.window.start + (PRELUDE + ROUND) * search.timeout < search.window.end;
-        self.operator_changes_members()
-            && is_allowed
-            && has_room
-            && search.focus.is_none()
-            && !search.ends_steady
-            && self.draw_spares(founders, true, draws).is_some()
-            && draws.of("rivals").percent(RIVALS_PERCENT)
-    }
-}
 
 impl OperationsDraft<'_> {
     pub(super) fn add_rivals(&mut self, window: &Range<Nanos>) {

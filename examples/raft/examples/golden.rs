@@ -1,0 +1,41 @@
+//! Prints the hashes of traces that `cargo xtask golden raft` compares: the first seed of each kind, and of each way to run one.
+
+use raft::StoreRequest::{Cas, Get, Put};
+use raft::simulation::{returned, simulated};
+use seedfast::prelude::*;
+use seedfast::simulation::harness::__private::SEED_KINDS;
+use seedfast::simulation::world::__private::{PlanKey, PlanRun, run_plan};
+use seedfast::simulation::world::World;
+use seedfast::simulation::world::trace::NoTrace;
+
+/// The rarest kind has about one seed in 600.
+const MAX_SEEDS: u64 = 20_000;
+const SETTINGS: [PlanKey; 6] = [
+    PlanKey::FullStack,
+    PlanKey::DeployedSettings,
+    PlanKey::Founders,
+    PlanKey::EndsSteady,
+    PlanKey::EndsIdle,
+    PlanKey::AwaitsFailover,
+];
+
+fn main() {
+    let declared = simulated(raft::protocol());
+    // Some kinds are only for a protocol that may rely on its timing.
+    let undeclared = raft::protocol()
+        .clients(3, ClientWorkload::cas_registers(Put, Get, Cas, returned))
+        .named("undeclared", "");
+
+    let kinds = SEED_KINDS.iter().map(|kind| PlanKey::SeedKind(kind.name.to_owned()));
+    for key in kinds.chain(SETTINGS) {
+        let (protocol, seed, plan) = (0..MAX_SEEDS)
+            .flat_map(|seed| [(&declared, seed), (&undeclared, seed)])
+            .map(|(protocol, seed)| (protocol, seed, protocol.plan_typed(seed)))
+            .find(|(.., plan)| plan.has(&key))
+            .unwrap_or_else(|| panic!("no seed has `{key}`: add a protocol that meets its conditions"));
+        let mut scene = protocol.scene_typed(&plan, seed).expect("a drawn plan is valid");
+        let run = run_plan(&mut World::new(), PlanRun::whole(seed, &plan), None, &mut *scene, &mut NoTrace);
+        assert_eq!(run.outcome.broken, None, "seed {seed} of `{}`", protocol.name());
+        println!("{key}: {} {seed} {:032x}", protocol.name(), run.outcome.trace_hash);
+    }
+}
