@@ -17,6 +17,7 @@ pub use crate::explore::requests::{
     JudgedSchedule, RepeatedExploration, RequestSupport, RequestSurvey, TOO_LONG, install_request_support,
 };
 pub use crate::report::notes::add_note;
+pub use crate::report::set_seeded_std;
 pub use crate::run::events::matches_words;
 pub use crate::run::execute::{execute, run};
 pub use crate::run::extra_runs::extra_run;
@@ -31,6 +32,7 @@ pub use crate::run::pool::{PooledRun, RunPool, run_one};
 pub use crate::run::template::template;
 pub use crate::run::threads::WorkerThreads;
 pub use crate::run::trial::Trial;
+pub use crate::show::CAUGHT_PANIC_LEVEL;
 pub use crate::show::recorded::{DescribedEvent, recorded_page};
 pub use crate::store::privacy::decode_leniently;
 pub use crate::store::written_plan::is_time_field;

@@ -1,5 +1,6 @@
 //! What `ProcessCluster` and `Protocol` have in common: their faults, their settings, and the judges of logged lines.
 
+use crate::judges::doubts::LineOrigin;
 use crate::judges::{Judges, LogJudge, LogLine};
 use crate::rules::drawing::RuleSurface;
 use crate::rules::search::ProtocolSearch;
@@ -210,7 +211,7 @@ impl ProcessObserver {
 
     /// Adds its evidence, and then removes all warnings that the scenario allows.
     pub fn evidence(&self, evidence: &mut Evidence) {
-        self.judge.evidence(evidence);
+        self.judge.add_evidence(LineOrigin::Processes, evidence);
         // A scene does not see the operations of devices.
         self.strikes.add_evidence(evidence, &|_, _| true);
         if let Some(doubt) = &self.idle_faults {

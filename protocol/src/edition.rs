@@ -39,13 +39,20 @@ pub(crate) struct EditionDemand {
 
 pub(crate) const ADMINISTRATIVE_REQUESTS: EditionDemand = EditionDemand {
     since: Edition::Second,
-    summary: "a warning if any password may send an operator's request",
+    summary: "a check of administrative requests",
     description: "The warning `not-administrative`: the operator has sent a request for which \
                   [`is_administrative`](members.md#administrators) is false, so an ordinary password may send it too.",
 };
 
+pub(crate) const CAUGHT_PANICS: EditionDemand = EditionDemand {
+    since: Edition::Second,
+    summary: "caught panics as failures",
+    description: "A panic or a false contract fails the seed [even if the node catches it](libraries.md#caught-panics), \
+                  unless the protocol declares `allow_caught_panics`.",
+};
+
 /// All demands, from the oldest.
-const DEMANDS: &[EditionDemand] = &[ADMINISTRATIVE_REQUESTS];
+const DEMANDS: &[EditionDemand] = &[ADMINISTRATIVE_REQUESTS, CAUGHT_PANICS];
 
 impl Edition {
     const NEWEST: Edition = Edition::Second;

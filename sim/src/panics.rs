@@ -1,13 +1,13 @@
 //! Catches panics without printing them: a process that panics fails its seed and does not fill the terminal.
 
-use crate::failure::FailureIdentity;
-use seedfast_boundary::{Input, Now, Outbox, Process};
-use std::cell::RefCell;
+use crate::failure::{FailureIdentity, FailureRecord};
+use seedfast_boundary::{Input, NodeId, Now, Outbox, Process};
+use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind, set_hook, take_hook};
 use std::sync::Once;
 
 /// A panic that was caught.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct CaughtPanic {
     /// The message with its place.
     pub(crate) text: String,
@@ -15,14 +15,33 @@ pub(crate) struct CaughtPanic {
     pub(crate) identity: FailureIdentity,
 }
 
+impl CaughtPanic {
+    /// Returns it as the failure of a node, or of the scene.
+    pub(crate) fn into_failure(self, node: Option<u8>) -> FailureRecord {
+        let who = node.map_or("the scene".to_string(), |node| format!("n{node}"));
+        let what = format!("{who}: {}", self.text);
+        let mut record = FailureRecord { identity: self.identity, what, node, ..FailureRecord::default() };
+        if record.identity.invariant.is_empty() {
+            // `resume_unwind` bypasses the hook.
+            record.identity.invariant = "panic".to_owned();
+        }
+        record
+    }
+}
+
 #[derive(Default)]
 struct Catching {
     depth: u32,
+    /// The latest panic.
     panic: CaughtPanic,
+    /// The one that has set `HAS_PANICKED`.
+    first: CaughtPanic,
 }
 
 thread_local! {
     static CATCHING: RefCell<Catching> = RefCell::default();
+    /// It stands apart and has no destructor, because each turn of a protocol reads it.
+    static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
 }
 
 fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
@@ -48,6 +67,9 @@ pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, Box<CaughtPanic>> 
             let caught = CATCHING.with_borrow_mut(|catching| {
                 if catching.depth > 0 {
                     catching.panic = describe(info);
+                    if !HAS_PANICKED.replace(true) {
+                        catching.first = catching.panic.clone();
+                    }
                 }
                 catching.depth > 0
             });
@@ -62,6 +84,20 @@ pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, Box<CaughtPanic>> 
         catching.depth -= 1;
         result.map_err(|_| Box::new(std::mem::take(&mut catching.panic)))
     })
+}
+
+/// Runs code of a node within a run. Returns its result, and the first panic that this code has caught itself.
+#[inline]
+pub fn with_caught_panic<T>(node: NodeId, work: impl FnOnce() -> T) -> (T, Option<Box<FailureRecord>>) {
+    HAS_PANICKED.set(false);
+    let result = work();
+    (result, HAS_PANICKED.get().then(|| take_first_panic(node)))
+}
+
+#[cold]
+fn take_first_panic(node: NodeId) -> Box<FailureRecord> {
+    let panic = CATCHING.with_borrow_mut(|catching| std::mem::take(&mut catching.first));
+    Box::new(panic.into_failure(Some(node.0)))
 }
 
 /// Whether a panic on this thread would be the verdict of a run. A later panic hook has to pass such a panic on.

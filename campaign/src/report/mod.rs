@@ -31,6 +31,7 @@ use crate::run::rerun::{Difference, Mismatch, Origin};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The paths of written bundles, by their keys.
 pub(crate) type Saved = BTreeMap<String, PathBuf>;
@@ -120,13 +121,27 @@ fn how_to_replay(scenario: &str, seed: u64, paint: Paint, again: ReplayHint<'_>)
     text
 }
 
+/// A feature of this crate would have it compiled twice, so a protocol reports its own.
+static HAS_SEEDED_STD: AtomicBool = AtomicBool::new(false);
+
+/// Notes that this program has the feature `seeded-std`, so that no report recommends it.
+pub fn set_seeded_std() {
+    HAS_SEEDED_STD.store(true, Ordering::Relaxed);
+}
+
 /// Returns the usual causes of differences between two runs.
 pub(crate) fn suspects(origin: Option<Origin>) -> String {
     const USUAL: &str =
         "thread_rng, the order of a HashMap, Instant::now, an address, a static, the environment";
-    const SEEDED: &str = "  for a library in a `Protocol`, enable the feature `seeded-std` of seedfast-protocol: on Linux, \
-        rand, getrandom,\n  HashMap, Instant and SystemTime then follow the seed; it cannot cover statics, addresses, \
-        threads and files,\n  and thus not fastrand, ahash or hashbrown's default hasher (docs/protocols/libraries.md)\n";
+    const UNSEEDED: &str = "statics, addresses, threads and files,\n  and thus not fastrand, ahash, hashbrown's default hasher \
+        or tokio::select! (docs/protocols/libraries.md)";
+    let seeded = match HAS_SEEDED_STD.load(Ordering::Relaxed) {
+        true => "`seeded-std` is on; it works only on Linux, and cannot cover",
+        false => {
+            "for a library in a `Protocol`, enable the feature `seeded-std` of seedfast-protocol: on Linux, rand, \
+             getrandom,\n  HashMap, Instant and SystemTime then follow the seed; it cannot cover"
+        }
+    };
     let (what, remedy) = match origin {
         Some(Origin::Process) => (
             "something in the process uses randomness, a clock or state of its own",
@@ -145,7 +160,7 @@ pub(crate) fn suspects(origin: Option<Origin>) -> String {
             "use the entropy of `Start`, or draw random numbers from the seed",
         ),
     };
-    format!("  {what};\n  common causes: {USUAL};\n  {remedy}\n{SEEDED}")
+    format!("  {what};\n  common causes: {USUAL};\n  {remedy}\n  {seeded} {UNSEEDED}\n")
 }
 
 /// Formats the first event that differs, with both versions of it and the event before it.

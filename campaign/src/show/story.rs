@@ -10,7 +10,7 @@ use super::excerpt::causal_past;
 use super::messages::{Class, ShownMessage, slots};
 use super::picture::Picture;
 use super::record::{RecordDetail, ShownRecord};
-use super::{Drawing, anomaly, is_storm};
+use super::{CAUGHT_PANIC_LEVEL, Drawing, anomaly, is_storm};
 use crate::base::text::clipped;
 use crate::explain::faults::{FaultCourse, InjectedFault};
 use crate::explain::seconds;
@@ -191,13 +191,14 @@ impl Drawing {
                 Err(place) => rows.insert(place, row),
             }
         }
+        let mut line_weight = library_line_weights();
         for (number, record) in picture.records.iter().enumerate() {
             rows.extend(record.library_lines.iter().map(|line| ProtocolRow {
                 at: record.at,
                 record: Some(number),
                 who: self.lane_name(record.lane),
                 text: format!("logs: {line}"),
-                weight: if line.starts_with("TRACE") || line.starts_with("DEBUG") { 0.5 } else { 1.5 },
+                weight: line_weight(line),
                 ..ProtocolRow::default()
             }));
         }
@@ -395,6 +396,17 @@ impl Drawing {
             )
         };
         selected.iter().map(line).collect()
+    }
+}
+
+/// Returns a function that weighs the lines of libraries by their levels, in the order of the run.
+fn library_line_weights() -> impl FnMut(&str) -> f64 {
+    let mut has_panicked = false;
+    move |line| match line.split(' ').next() {
+        Some("TRACE" | "DEBUG") => 0.5,
+        // The first is the likely cause of the failure, however long ago. Later ones may only repeat it.
+        Some(CAUGHT_PANIC_LEVEL) if !std::mem::replace(&mut has_panicked, true) => NAMED,
+        _ => 1.5,
     }
 }
 

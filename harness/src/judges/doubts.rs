@@ -10,11 +10,24 @@ use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
 const NOTICE_SIGNS: [&str; 3] = ["seedfast", "exited with", "killed by"];
 /// The names that loggers give to the time of a line.
 const TIME_FIELDS: [&str; 4] = ["time", "ts", "timestamp", "@timestamp"];
-const COMPARE: &str = "compare its text with the lines that `replay --verbose --kind log` shows";
+pub(crate) const COMPARE: &str = "compare its text with the lines that `replay --verbose --kind log` shows";
 
-pub(super) fn report(rule: &LogRule, state: &RuleState, lines: &[LogLine], evidence: &mut SubjectEvidence) {
+/// Where the lines come from, which decides the remedy for their absence.
+#[derive(Clone, Copy)]
+pub(crate) enum LineOrigin {
+    Programs,
+    Processes,
+}
+
+pub(super) fn report(
+    rule: &LogRule,
+    state: &RuleState,
+    lines: &[LogLine],
+    origin: LineOrigin,
+    evidence: &mut SubjectEvidence,
+) {
     let LogRule::Lines(rule) = rule else {
-        expect_output(lines.iter().filter(|line| is_output(line)).count(), evidence);
+        expect_output(lines.iter().filter(|line| is_output(line)).count(), origin, evidence);
         // A single marker may be meant to match nothing. Of several that are compared, none is.
         let markers = state.markers.lock();
         if markers.len() > 1 {
@@ -27,7 +40,7 @@ pub(super) fn report(rule: &LogRule, state: &RuleState, lines: &[LogLine], evide
     };
     let selector = rule.selector();
     if let LineRule::Never(_) = **rule {
-        return report_never(selector, lines, evidence);
+        return report_never(selector, lines, origin, evidence);
     }
     evidence.count("lines matched", state.matched);
     evidence.expect("no-match", state.matched > 0, || no_match(selector, lines));
@@ -76,10 +89,16 @@ fn is_output(line: &LogLine) -> bool {
     matches!(KernelNotice::decode(&line.text), None | Some(KernelNotice::Http(_)))
 }
 
-fn expect_output(lines: usize, evidence: &mut SubjectEvidence) {
-    evidence.count("lines", lines as u64).expect("no-output", lines > 0, || {
-        let remedy = "let them log to standard output or standard error, and flush each line";
-        Doubt::new("the programs that it watches printed nothing", remedy)
+fn expect_output(lines: usize, origin: LineOrigin, evidence: &mut SubjectEvidence) {
+    evidence.count("lines", lines as u64).expect("no-output", lines > 0, || match origin {
+        LineOrigin::Programs => Doubt::new(
+            "the programs that it watches printed nothing",
+            "let them log to standard output or standard error, and flush each line",
+        ),
+        LineOrigin::Processes => Doubt::new(
+            "the nodes that it watches logged nothing",
+            "log with `cx.log`, also when all is well; judges do not get the lines of `tracing` or `log`",
+        ),
     });
 }
 
@@ -120,12 +139,17 @@ pub(super) fn report_silent(
     }
 }
 
-fn report_never(selector: &LineSelector, lines: &[LogLine], evidence: &mut SubjectEvidence) {
+fn report_never(
+    selector: &LineSelector,
+    lines: &[LogLine],
+    origin: LineOrigin,
+    evidence: &mut SubjectEvidence,
+) {
     let marker = marker(selector).unwrap_or_default();
     let reads_notices = is_for_notices(marker);
     let mut watched =
         lines.iter().filter(|line| selector.watches(line) && (reads_notices || is_output(line)));
-    expect_output(watched.clone().count(), evidence);
+    expect_output(watched.clone().count(), origin, evidence);
     // The capitals of a single word such as `ERROR` are deliberate.
     let tries_cases = marker.trim().contains(' ') || !marker.contains(char::is_uppercase);
     if let Some((remedy, line)) = watched.find_map(|line| Some((slip(selector, line, tries_cases)?, line))) {

@@ -3,7 +3,7 @@
 //! A scenario that owns [`Judges`] implements [`Judged`] to offer them. Its scene creates a `LogJudge` for each run.
 //! The name of a judge is the name of the invariant in reports.
 
-mod doubts;
+pub(crate) mod doubts;
 pub(crate) mod fields;
 mod numbers;
 mod run;

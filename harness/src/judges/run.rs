@@ -1,5 +1,6 @@
 //! Applies the judges to the lines of one run.
 
+use super::doubts::LineOrigin;
 use super::numbers::PrintedNumber;
 use super::selector::{LineMatcher, LineSelector, SelectedLine};
 use super::{AskedMarkers, Judges, KeyScope, LineRule, LogLine, LogPredicate, LogRule, RunLog};
@@ -319,8 +320,12 @@ impl LogJudge {
 
     /// Reports what each judge examined, and what makes its pass doubtful. It calls no function of a judge.
     pub fn evidence(&self, evidence: &mut Evidence) {
+        self.add_evidence(LineOrigin::Programs, evidence);
+    }
+
+    pub(crate) fn add_evidence(&self, origin: LineOrigin, evidence: &mut Evidence) {
         for (name, rule, state) in &self.rules {
-            super::doubts::report(rule, state, &self.log.lines, evidence.of(name));
+            super::doubts::report(rule, state, &self.log.lines, origin, evidence.of(name));
         }
     }
 

@@ -3,6 +3,7 @@
 use super::{FaultRole, FaultRule, FaultShape, RuleSurface, RuleTrigger};
 use crate::__private::{ROLE_SUBJECT, RULE_SUBJECT};
 use crate::compat::rules::typed_effect;
+use crate::judges::doubts::COMPARE;
 use crate::judges::{LineSelector, LogLine};
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_sim::__private::{ProgramFault, RunFault, RunSchedule};
@@ -280,14 +281,13 @@ impl StrikeTracker {
     /// Reports how often each rule struck and each role was taken. `has_met` returns whether a node has
     /// suffered what a fault was armed for.
     pub(crate) fn add_evidence(&self, evidence: &mut Evidence, has_met: &dyn Fn(NodeId, &RunFault) -> bool) {
-        const COMPARE: &str = "compare its text with what the programs print";
         for TrackedRole { name, lines, taken, .. } in &self.roles {
             evidence.of(&format!("{ROLE_SUBJECT}{name}")).count("times taken", *taken).expect(
                 "no-holder",
                 *taken > 0,
                 || {
                     Doubt::new(
-                        format!("no node ever held it, because none printed {}", lines.line.in_words()),
+                        format!("no node ever held it, because none logged {}", lines.line.in_words()),
                         COMPARE,
                     )
                 },
@@ -310,7 +310,7 @@ impl StrikeTracker {
                         format!("check that its targets {activity} during the faults")
                     }
                     (Some(RuleTrigger::Line(line)), _) => {
-                        format!("check that {} is printed during the faults", line.in_words())
+                        format!("check that {} is logged during the faults", line.in_words())
                     }
                     (Some(RuleTrigger::File(path)), _) => {
                         format!("check that its targets change {path} during the faults")

@@ -89,6 +89,7 @@ pub(crate) struct SimulationSpec {
     has_own_duration: bool,
     /// Whether the user has added a [`StateJudge`], which gets the times of events.
     has_own_judge: bool,
+    allows_caught_panics: bool,
     clients: Option<ClientsSpec>,
     operator: Option<operator::OperatorSpec>,
     restored: Vec<operator::RestoredCondition>,
@@ -120,6 +121,7 @@ impl SimulationSpec {
             smallest_device: None,
             has_own_duration: false,
             has_own_judge: false,
+            allows_caught_panics: false,
             clients: None,
             operator: None,
             restored: Vec::new(),

@@ -239,6 +239,16 @@ impl RunningNodes {
         state
     }
 
+    /// Runs code of a node, and judges a panic that it catches.
+    #[inline]
+    pub(super) fn watch_panics<T>(&self, node: NodeId, work: impl FnOnce() -> T) -> T {
+        let (result, failure) = self.host.panics.watch(node, work);
+        if let Some(failure) = failure {
+            self.fail(node, failure);
+        }
+        result
+    }
+
     #[cold]
     pub(super) fn fail(&self, node: NodeId, failure: FailureRecord) {
         self.failure.get_or_init(|| FailureRecord { node: Some(node.0), ..failure });

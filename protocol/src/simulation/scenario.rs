@@ -12,6 +12,7 @@ use super::nodes::RunningNodes;
 use super::phases::{PINNED, RunPhases};
 use super::planner::ProtocolPlanner;
 use super::scene::{ProtocolScene, extension};
+use crate::edition::CAUGHT_PANICS;
 use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{Geometry, Media, NodeId, PeerSet};
 use seedfast_harness::__private::{FaultBudget, ProcessSpec, ProtocolSearch, add_clients};
@@ -217,6 +218,9 @@ impl ProtocolPlanner<'_> {
         observer.grace = phases.grace;
         let (nodes, founders) = (PeerSet::first(all.into()), PeerSet::first(founders.into()));
 
+        host.panics
+            .are_failures
+            .set(self.definition.has_demand(&CAUGHT_PANICS) && !spec.allows_caught_panics);
         let judges = spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect();
         let running = Rc::new(RunningNodes::new(
             DecidedMembers::new(founders, nodes.len(), self.definition.changes_members),

@@ -96,7 +96,8 @@ impl Scene for ProtocolScene {
         self.config.node = node;
         self.config.origin =
             self.operated.as_ref().map_or(NodeOrigin::Founder, |cluster| cluster.origin(node));
-        let process = WatchedProcess::new(self.running.clone(), node, self.definition.process(&self.config));
+        let process = self.running.watch_panics(node, || self.definition.process(&self.config));
+        let process = WatchedProcess::new(self.running.clone(), node, process);
         match self.is_full_stack() {
             true => Box::new(StackNode::new(process, &self.definition, self.config.clone())),
             false => Box::new(process),
@@ -338,6 +339,12 @@ impl Scene for ProtocolScene {
     }
 
     fn take_failures(&mut self) -> Vec<FailureRecord> {
+        let remark = self.running.host.panics.remark();
+        for failure in &mut self.failures {
+            // It comes before the states of the nodes, because a report cuts the last lines of a long remark.
+            let end_of_line = failure.remark.find('\n').unwrap_or(failure.remark.len());
+            failure.remark.insert_str(end_of_line, &remark);
+        }
         std::mem::take(&mut self.failures)
     }
 
@@ -362,6 +369,7 @@ impl Scene for ProtocolScene {
             }
             None => {}
         }
+        self.running.host.panics.evidence(evidence);
         self.budget.evidence(evidence);
         if let Some(cluster) = &self.operated {
             cluster.evidence(&self.definition, evidence);

@@ -96,7 +96,9 @@ impl ProtocolScene {
     /// Records a failure with the state of the nodes. That is no part of the trace, so a user can add to it.
     pub(super) fn fail(&mut self, failure: Option<FailureRecord>) -> Result<(), Violation> {
         if let Some(failure) = failure.filter(|_| self.failures.is_empty()) {
-            let mut remark = self.running.state().describe() + &self.running.decided.borrow().describe();
+            let mut remark = failure.remark.clone()
+                + &self.running.state().describe()
+                + &self.running.decided.borrow().describe();
             if let Some((from, to)) = self.running.inner.borrow().overflow {
                 remark += &format!(
                     "\nthe queue from {from} to {to} was full and has dropped messages: see `cx.room_towards`"

@@ -94,7 +94,7 @@ impl Process for WatchedProcess {
                 0 => process.turn(now, input, out),
                 earlier => turn_on_new_disk(&mut **process, earlier, now, input, out),
             };
-            for note in with_notes(out, turn) {
+            for note in self.nodes.watch_panics(self.node, || with_notes(out, turn)) {
                 self.take_note(note);
             }
             // A real node is not asked after its halt.

@@ -2,6 +2,7 @@
 #![cfg(feature = "transactions")]
 
 mod assumptions;
+mod caught;
 mod commands;
 mod committee;
 mod costs;

@@ -75,14 +75,7 @@ impl RunStatus {
 
     /// Records a panic as the failure of the run, unless it has one.
     pub(super) fn fail_by_panic(&mut self, panic: CaughtPanic, at: u64, event: u64) {
-        let who = self.running.map_or("the scene".to_string(), |node| format!("n{node}"));
-        let what = format!("{who}: {}", panic.text);
-        let mut record =
-            FailureRecord { identity: panic.identity, what, node: self.running, ..FailureRecord::default() };
-        if record.identity.invariant.is_empty() {
-            // `resume_unwind` bypasses the hook.
-            record.identity.invariant = "panic".to_owned();
-        }
+        let record = panic.into_failure(self.running);
         self.fail(Broken { violation: record.violation(), at, event });
         self.record.get_or_insert(record);
     }

@@ -61,7 +61,8 @@ fn count_collectors(change: isize) {
     }
 }
 
-fn add_line(line: String) {
+/// Adds a line to the present turn, if a replay collects them.
+pub(super) fn add_line(line: String) {
     restore_hash_keys();
     LINES.with_borrow_mut(|lines| lines.as_mut().map(|lines| lines.push(line)));
 }

@@ -1,5 +1,6 @@
-//! The surroundings of the user's code in one run: its thread, its randomness, its clocks and its loggers.
+//! The surroundings of the user's code in one run: its thread, its randomness, its clocks, its loggers and its panics.
 
+mod caught;
 pub(crate) mod lines;
 #[cfg_attr(
     not(all(
@@ -11,6 +12,7 @@ pub(crate) mod lines;
 )]
 mod sys_seeded;
 
+use caught::CaughtPanics;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::random::{Random, mix};
 use seedfast_boundary::{Input, Instant, Kind, NodeId, Now, Outbox, Process, WallTime};
@@ -30,6 +32,7 @@ pub(crate) struct LibraryHost {
     pub(super) now: Cell<Instant>,
     /// Each with the distance from the world's monotonic clock to that of the process.
     clocks: RefCell<BTreeMap<NodeId, (ClockCopy, u64)>>,
+    pub(super) panics: CaughtPanics,
 }
 
 impl LibraryHost {
@@ -38,6 +41,9 @@ impl LibraryHost {
         seed: u64,
         scene: impl FnOnce(Rc<Self>) -> Result<T, String>,
     ) -> Result<T, String> {
+        if cfg!(feature = "seeded-std") {
+            seedfast_campaign::__private::set_seeded_std();
+        }
         let host = Rc::new(LibraryHost {
             thread: SeededThread::start()?,
             client_seed: mix(seed).into(),

@@ -1,0 +1,57 @@
+//! Panics that a node catches itself, as a runtime does for its tasks. They would otherwise go unnoticed.
+
+use super::lines::add_line;
+use seedfast_boundary::__private::one_line;
+use seedfast_boundary::NodeId;
+use seedfast_campaign::__private::{CAUGHT_PANIC_LEVEL, add_note};
+use seedfast_sim::__private::{FailureRecord, with_caught_panic};
+use seedfast_sim::evidence::Evidence;
+use std::cell::{Cell, OnceCell};
+
+/// The caught panics of one run.
+#[derive(Default)]
+pub(in crate::simulation) struct CaughtPanics {
+    /// Whether they fail the seed. Otherwise they change neither its verdict nor its trace.
+    pub(in crate::simulation) are_failures: Cell<bool>,
+    /// The first of those that did not fail it, with its node.
+    first: OnceCell<String>,
+}
+
+impl CaughtPanics {
+    /// Runs code of a node. Returns its result, and the failure if it has caught a panic that is not permitted.
+    #[inline]
+    pub(in crate::simulation) fn watch<T>(
+        &self,
+        node: NodeId,
+        work: impl FnOnce() -> T,
+    ) -> (T, Option<FailureRecord>) {
+        let (result, panic) = with_caught_panic(node, work);
+        (result, panic.and_then(|panic| self.judge(*panic)))
+    }
+
+    #[cold]
+    fn judge(&self, mut panic: FailureRecord) -> Option<FailureRecord> {
+        add_line(format!("{CAUGHT_PANIC_LEVEL} caught in {}", panic.what));
+        if !self.are_failures.get() {
+            self.first.get_or_init(|| one_line(&panic.what));
+            return None;
+        }
+        panic.remark =
+            "\nthe node has caught this panic; if that is intended, declare `allow_caught_panics`".to_owned();
+        Some(panic)
+    }
+
+    /// Returns a line for the report of another failure, which such a panic has probably caused.
+    pub(in crate::simulation) fn remark(&self) -> String {
+        self.first
+            .get()
+            .map(|what| format!("\nnote: a panic was caught earlier, in {what}"))
+            .unwrap_or_default()
+    }
+
+    pub(in crate::simulation) fn evidence(&self, evidence: &mut Evidence) {
+        if let Some(what) = self.first.get() {
+            add_note(evidence, "caught panic", what).count("seeds", 1);
+        }
+    }
+}
