@@ -11,7 +11,7 @@ use seedfast_harness::checkers::{
 use std::error::Error;
 use std::process::Command;
 
-const SHAPES: [&str; 5] = ["register", "stale", "cas", "list_append", "rw_register"];
+const SHAPES: [&str; 6] = ["register", "stale", "cas", "causal", "list_append", "rw_register"];
 const CLIENTS: u64 = 50;
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -45,6 +45,7 @@ fn measure(shape: &str) -> Result<(), Box<dyn Error>> {
             "register" | "stale" | "cas" => {
                 (register(100_000 * scale, shape), ConsistencyModel::Linearizable)
             }
+            "causal" => (causal(10_000 * scale), ConsistencyModel::CausalConvergence),
             "list_append" | "rw_register" => {
                 (generate_transactions(1, 10_000 * scale, strict, shape == "list_append"), strict)
             }
@@ -124,6 +125,33 @@ fn register(length: usize, shape: &str) -> ClientHistory {
     if shape == "stale" {
         let read = history.invoke(0, EntrySource::Unknown, CLIENTS, "read", Datum::Null, Datum::Null);
         history.complete(0, EntrySource::Unknown, read, CompletionType::Ok, Datum::Null);
+    }
+    history
+}
+
+/// Generates the history of ten clients with a replica each, on 100 keys. A replica takes over all that another has after
+/// about every fifth operation, so many writes are concurrent.
+fn causal(length: usize) -> ClientHistory {
+    let mut random = Random::new(&[1; 32]);
+    let mut history = ClientHistory::default();
+    // The values increase, so the greater one wins.
+    let mut replicas = [[None; 100]; 10];
+    for value in 0..length as u64 {
+        let process = random.below(10) as usize;
+        if random.below(5) == 0 {
+            let other = replicas[random.below(10) as usize];
+            replicas[process].iter_mut().zip(other).for_each(|(own, theirs)| *own = theirs.max(*own));
+        }
+        let key = random.below(100);
+        let register: &mut Option<u64> = &mut replicas[process][key as usize];
+        let (f, argument) = if random.below(2) == 0 {
+            ("read", Datum::Null)
+        } else {
+            *register = Some(value);
+            ("write", value.into())
+        };
+        let number = history.invoke(0, EntrySource::Unknown, process as u64, f, key.into(), argument);
+        history.complete(0, EntrySource::Unknown, number, CompletionType::Ok, (*register).into());
     }
     history
 }

@@ -1,6 +1,6 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
-use crate::checkers::ClientHistory;
+use crate::checkers::{ClientHistory, ConsistencyModel, HistoryFile, MalformedHistory};
 use crate::judges::{Judges, LogJudge, LogLine};
 use crate::printed::PrintedHistory;
 use crate::rules::StrikeTracker;
@@ -70,6 +70,19 @@ pub const ROLE_SUBJECT: &str = "role ";
 /// Makes the sentences about an operation use the words of its protocol.
 pub fn set_wording(history: &mut ClientHistory, operation: u32, wording: OperationWording) {
     history.wording.insert(operation, wording);
+}
+
+/// Reads a history as [`HistoryFile::read`] does. For a model that ignores real time, it may lack its invocations.
+pub fn read_history(
+    source: &mut dyn std::io::BufRead,
+    model: Option<ConsistencyModel>,
+) -> Result<HistoryFile, MalformedHistory> {
+    HistoryFile::read_for(source, model)
+}
+
+/// Moves an operation to another process, if only its completion shows to which session it belongs.
+pub fn set_process(history: &mut ClientHistory, operation: u32, process: u64) {
+    history.set_process(operation, process);
 }
 
 /// Returns the node and the times of each operation that has completed.

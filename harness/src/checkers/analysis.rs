@@ -55,6 +55,11 @@ impl Analysis {
         }
     }
 
+    /// Whether the next anomaly of a name is among those that are explained.
+    pub(crate) fn explains_next(&self, name: &str) -> bool {
+        self.count(name) < EXPLAINED
+    }
+
     /// Counts an anomaly that the model forbids, and explains it if it is among the first of its name.
     pub(crate) fn report(&mut self, name: &'static str, operations: &[u32], what: &dyn Fn() -> String) {
         self.report_cycle(name, operations, &|| (what(), Vec::new()));
@@ -67,8 +72,9 @@ impl Analysis {
         operations: &[u32],
         explain: &dyn Fn() -> (String, Vec<CycleLink>),
     ) {
+        let is_explained = self.explains_next(name);
         self.add(name, 1);
-        if self.count(name) <= EXPLAINED {
+        if is_explained {
             let (what, cycle) = explain();
             self.anomalies.push(Anomaly { name, what, cycle, operations: operations.to_vec() });
         }
@@ -91,7 +97,9 @@ impl Analysis {
                 .iter()
                 .filter(|(name, _)| self.anomalies.iter().any(|anomaly| anomaly.name == **name));
             let found: Vec<String> = found.map(|(name, count)| format!("{count} {name}")).collect();
-            what += &format!("; in all: {}", found.join(", "));
+            // The further lines are a chain of operations.
+            let end = what.find(":\n").unwrap_or(what.len());
+            what.insert_str(end, &format!("; in all: {}", found.join(", ")));
         }
         what
     }

@@ -208,6 +208,10 @@ impl ClientHistory {
         operation.result = result;
     }
 
+    pub(crate) fn set_process(&mut self, number: u32, process: u64) {
+        self.operations[number as usize].process = process;
+    }
+
     /// Records why an operation failed or is in doubt. Only [`OTHER_VALUE`] affects a verdict.
     pub fn set_error(&mut self, number: u32, error: &str) {
         self.operations[number as usize].error = Some(error.into());

@@ -10,6 +10,7 @@
 //! ```
 
 mod analysis;
+mod causal;
 mod datum;
 mod export;
 pub(crate) mod history;
@@ -97,29 +98,46 @@ pub fn check_with(
     }
     check_functions(history, model)?;
     let extracted = has_keys_in_values(history).then(|| with_keys_extracted(history));
-    for object in &KeyHistory::split(extracted.as_ref().unwrap_or(history)) {
-        match kind {
-            _ if model == ConsistencyModel::Comments => visibility::comments(object, &mut analysis),
-            _ if model == ConsistencyModel::Sequential => visibility::sequential(object, &mut analysis),
-            _ if model == ConsistencyModel::PnCounter => maelstrom::pn_counter(object, &mut analysis),
-            _ if model == ConsistencyModel::Kafka => kafka::check(object, &mut analysis),
-            HistoryKind::Echo => maelstrom::echo(object, &mut analysis),
-            HistoryKind::Register | HistoryKind::Mutex => {
-                registers::check(object, model, &settings.initial_value, &mut analysis)
-            }
-            HistoryKind::FencedLock => numbers::fenced_lock(object, &mut analysis),
-            HistoryKind::Set => sets::check(object, model, &mut analysis),
-            HistoryKind::Queue => queues::check(object, model, &mut analysis),
-            HistoryKind::Counter => numbers::counter(object, &mut analysis),
-            HistoryKind::UniqueIds => numbers::unique_ids(object, &mut analysis),
-            HistoryKind::Bank => numbers::bank(object, settings, &mut analysis),
-            HistoryKind::Stream => streams::check(object, &mut analysis),
-            HistoryKind::Transactions => unreachable!("{model} was checked above"),
-        }?;
+    let history = extracted.as_ref().unwrap_or(history);
+    if model.is_causal() {
+        // Causality leads from one key to another.
+        causal::check(history, model, &settings.initial_value, &mut analysis);
+    } else {
+        check_each_key(history, model, settings, &mut analysis)?;
     }
     let unchecked = why_unchecked(kind, settings, &analysis).map(String::from).or(analysis.unchecked.take());
     analysis.unchecked = unchecked.filter(|_| analysis.anomalies.is_empty());
     Ok(analysis)
+}
+
+fn check_each_key(
+    history: &ClientHistory,
+    model: ConsistencyModel,
+    settings: &CheckSettings,
+    analysis: &mut Analysis,
+) -> Result<(), MalformedHistory> {
+    let kind = model.kind();
+    for object in &KeyHistory::split(history) {
+        match kind {
+            _ if model == ConsistencyModel::Comments => visibility::comments(object, analysis),
+            _ if model == ConsistencyModel::Sequential => visibility::sequential(object, analysis),
+            _ if model == ConsistencyModel::PnCounter => maelstrom::pn_counter(object, analysis),
+            _ if model == ConsistencyModel::Kafka => kafka::check(object, analysis),
+            HistoryKind::Echo => maelstrom::echo(object, analysis),
+            HistoryKind::Register | HistoryKind::Mutex => {
+                registers::check(object, model, &settings.initial_value, analysis)
+            }
+            HistoryKind::FencedLock => numbers::fenced_lock(object, analysis),
+            HistoryKind::Set => sets::check(object, model, analysis),
+            HistoryKind::Queue => queues::check(object, model, analysis),
+            HistoryKind::Counter => numbers::counter(object, analysis),
+            HistoryKind::UniqueIds => numbers::unique_ids(object, analysis),
+            HistoryKind::Bank => numbers::bank(object, settings, analysis),
+            HistoryKind::Stream => streams::check(object, analysis),
+            HistoryKind::Transactions => unreachable!("{model} was checked above"),
+        }?;
+    }
+    Ok(())
 }
 
 /// Refuses a function that the model does not have, because to skip it could hide a misspelt read.

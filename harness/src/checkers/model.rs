@@ -95,6 +95,10 @@ pub enum ConsistencyModel {
     Kafka,
     /// Every reply repeats its request.
     Echo,
+    /// A read of a register misses no write on which it depends, through its own process or through values that were read.
+    Causal,
+    /// As `causal`, and all reads agree on one order of concurrent writes.
+    CausalConvergence,
 }
 
 impl ConsistencyModel {
@@ -143,12 +147,16 @@ impl ConsistencyModel {
         Self::PnCounter,
         Self::Kafka,
         Self::Echo,
+        Self::Causal,
+        Self::CausalConvergence,
     ];
 
     /// Returns the kind of history that it applies to. `linearizable` also accepts mutexes, sets and transactions.
     pub fn kind(self) -> HistoryKind {
         match self {
-            Self::Linearizable | Self::CasRegister | Self::Kv => HistoryKind::Register,
+            Self::Linearizable | Self::CasRegister | Self::Kv | Self::Causal | Self::CausalConvergence => {
+                HistoryKind::Register
+            }
             Self::Mutex => HistoryKind::Mutex,
             Self::FencedLock => HistoryKind::FencedLock,
             Self::Set
@@ -165,6 +173,11 @@ impl ConsistencyModel {
             Self::Echo => HistoryKind::Echo,
             _ => HistoryKind::Transactions,
         }
+    }
+
+    /// Whether it is one of the causal models, which judge sessions and ignore real time.
+    pub fn is_causal(self) -> bool {
+        matches!(self, Self::Causal | Self::CausalConvergence)
     }
 
     /// Returns the functions that its operations may have. For a set, the first one inserts.
@@ -223,6 +236,8 @@ impl ConsistencyModel {
             Self::PnCounter => "pn-counter",
             Self::Kafka => "kafka",
             Self::Echo => "echo",
+            Self::Causal => "causal",
+            Self::CausalConvergence => "causal-convergence",
         }
     }
 }

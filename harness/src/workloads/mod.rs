@@ -74,7 +74,10 @@ impl WorkloadKind {
     pub fn models(self) -> &'static [ConsistencyModel] {
         use ConsistencyModel as Model;
         match self {
-            Self::Register | Self::CasRegister => &[Model::Linearizable, Model::CasRegister],
+            Self::Register => {
+                &[Model::Linearizable, Model::CasRegister, Model::Causal, Model::CausalConvergence]
+            }
+            Self::CasRegister => &[Model::Linearizable, Model::CasRegister],
             Self::ListAppend | Self::RwRegister => &[
                 Model::Serializable,
                 Model::ReadUncommitted,

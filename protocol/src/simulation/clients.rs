@@ -6,7 +6,9 @@ use super::nanos;
 use super::nodes::RequestArrivals;
 use super::phases::RunPhases;
 use super::sizes::SizeMeter;
-use super::workload::{ClientWorkload, NextRequest, OperationLog, POLL, RequestEnd, RequestSource};
+use super::workload::{
+    ClientWorkload, NextRequest, OperationLog, POLL, RequestEnd, RequestSource, SessionScope,
+};
 use crate::retry::{ATTEMPT_TIMEOUT, AttemptFailure, RequestAttempts};
 use seedfast_boundary::{Instant, NodeId, PeerSet, SessionId};
 use seedfast_harness::__private::{OperationWording, set_wording};
@@ -185,8 +187,9 @@ impl<S: TypedService> ProtocolClients<S> {
         });
         Ok(ProtocolClients {
             source: workload.begin(&setup)?,
-            log: OperationLog::new(setup.nodes, setup.clients, setup.phases.ends_idle),
-            failover: setup.phases.awaits_failover.then(|| FailoverWatch::new(setup.phases.timeout)),
+            log: OperationLog::new(setup.nodes, setup.clients, workload.sessions(), setup.phases.ends_idle),
+            failover: (setup.phases.awaits_failover && workload.sessions() != SessionScope::Server)
+                .then(|| FailoverWatch::new(setup.phases.timeout)),
             clients: clients.collect(),
             issued: Vec::new(),
             last_ended: None,
@@ -213,7 +216,8 @@ impl<S: TypedService> ProtocolClients<S> {
             NextRequest::Send(request) => {
                 self.sizes.borrow_mut().add(SizedItem::Request, encoded_len(&request), MAX_REQUEST)?;
                 // After the faults a client keeps to a server that works, because another may be broken permanently.
-                if client.draw.percent(ROAMING_PERCENT) && !self.log.is_healed {
+                let may_roam = !self.log.is_healed && self.log.sessions != SessionScope::Server;
+                if client.draw.percent(ROAMING_PERCENT) && may_roam {
                     client.server = any_of(self.servers, &mut client.draw);
                 }
                 // A node that is cut off or removed may respond, but with a state that stays behind.

@@ -53,7 +53,7 @@ fn a_read_of_a_value_that_was_never_written_breaks_every_model() {
             log(&[write, [f, argument, right], [f, argument, wrong], [f, argument, right]])
         };
         let histories = match model {
-            "linearizable" | "cas-register" | "kv" => {
+            "linearizable" | "cas-register" | "kv" | "causal" | "causal-convergence" => {
                 vec![around(["write", "1", "1"], "read", ["1", "9"], "nil")]
             }
             "set" | "set-full" | "linearizable-set" => {

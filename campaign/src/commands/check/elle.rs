@@ -52,11 +52,13 @@ impl HistoryRequirement {
             "prefix" => (Model::ReadAtomic, Model::SnapshotIsolation),
             "forward-consistent-view" | "PL-FCV" => (Model::ConsistentView, Model::SnapshotIsolation),
             "update-serializable" | "PL-3U" => (Model::ConsistentView, Model::Serializable),
+            "causal" => {
+                return Err("Elle defines no anomaly for this level, so every history would pass: for registers, use --model causal".into());
+            }
             "view-serializable"
             | "session-serializable"
             | "1SR"
             | "sequential"
-            | "causal"
             | "PRAM"
             | "writes-follow-reads"
             | "monotonic-reads"

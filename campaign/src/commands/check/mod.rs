@@ -7,6 +7,7 @@ use crate::base::text::{Console, Paint, abbreviated, count, grouped};
 use crate::base::user_error::UserError;
 use elle::{HistoryRequirement, IgnoredElleArgs};
 use seedfast_harness::__private::history_value;
+use seedfast_harness::__private::read_history;
 use seedfast_harness::checkers::{
     Analysis, CheckSettings, ClientHistory, ConsistencyModel, Datum, EntrySource, HistoryFile, HistoryKind,
     check_with,
@@ -62,15 +63,15 @@ fn model_names() -> String {
     Vec::from_iter(ConsistencyModel::ALL.iter().map(|model| model.name())).join(", ")
 }
 
-fn read(path: &Path) -> Result<HistoryFile, String> {
+fn read(path: &Path, model: Option<ConsistencyModel>) -> Result<HistoryFile, String> {
     if path == "-" {
-        return HistoryFile::read(&mut io::stdin().lock()).map_err(|error| error.what);
+        return read_history(&mut io::stdin().lock(), model).map_err(|error| error.what);
     }
     if path.is_dir() {
         return Err("it is a directory: name the history in it, such as history.edn".into());
     }
     let file = File::open(path).map_err(|error| files::plain(&error))?;
-    HistoryFile::read(&mut BufReader::with_capacity(1 << 16, file)).map_err(|error| error.what)
+    read_history(&mut BufReader::with_capacity(1 << 16, file), model).map_err(|error| error.what)
 }
 
 fn usual_model(history: &ClientHistory) -> Result<ConsistencyModel, String> {
@@ -114,7 +115,7 @@ impl CheckArgs {
     }
 
     fn report(&self, path: &Path, name: &str) -> Result<CheckReport, String> {
-        let file = read(path)?;
+        let file = read(path, self.model)?;
         if file.history.operations().is_empty() {
             return Err("it has no operation of a client, so there is nothing to check".into());
         }

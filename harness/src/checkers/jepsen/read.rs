@@ -2,7 +2,9 @@
 
 use super::syntax::DatumParser;
 use super::{JepsenEntry, keyword};
-use crate::checkers::{ClientHistory, CompletionType, Datum, EntrySource, MalformedHistory};
+use crate::checkers::{
+    ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, MalformedHistory,
+};
 use seedfast_sim::__private::BTreeMap;
 use std::io::BufRead;
 
@@ -32,8 +34,17 @@ impl HistoryFile {
     /// # Errors
     /// If the source cannot be read or is malformed. The sentence begins with the line.
     pub fn read(source: &mut dyn BufRead) -> Result<HistoryFile, MalformedHistory> {
+        Self::read_for(source, None)
+    }
+
+    /// Does the same for a model. One that ignores real time needs no invocations.
+    pub(crate) fn read_for(
+        source: &mut dyn BufRead,
+        model: Option<ConsistencyModel>,
+    ) -> Result<HistoryFile, MalformedHistory> {
         let mut parser = DatumParser::new(source);
-        let mut reader = HistoryReader { line: 1, ..HistoryReader::default() };
+        let ignores_time = model.is_some_and(ConsistencyModel::is_causal);
+        let mut reader = HistoryReader { line: 1, ignores_time, ..HistoryReader::default() };
         let mut result = reader.read(&mut parser);
         if let Some(error) = parser.read_error {
             result = Err(format!("cannot read further: {error}"));
@@ -52,6 +63,7 @@ struct HistoryReader {
     file: HistoryFile,
     /// The line on which the current entry begins.
     line: u32,
+    ignores_time: bool,
     last_index: Option<i64>,
     named_processes: BTreeMap<Datum, u64>,
     /// The pending operation of each process, with its line.
@@ -105,6 +117,19 @@ fn logged_entry(message: &str) -> Result<JepsenEntry, String> {
 fn steps(value: &Datum) -> Option<&[Datum]> {
     let is_step = |step: &Datum| matches!(step.as_list(), Some([f, _, ..]) if matches!(keyword(f), Some("r" | "w" | "append")));
     value.as_list().filter(|steps| !steps.is_empty() && steps.iter().all(is_step))
+}
+
+/// Returns the invocation that a completion implies. That of a read lacks the value, but not the key in a pair.
+fn invocation_of(completion: &JepsenEntry) -> JepsenEntry {
+    let value = match (completion.f.as_deref(), completion.value.as_list()) {
+        _ if steps(&completion.value).is_some() => completion.value.clone(),
+        (Some("read" | "get"), Some([key, _])) if completion.key.is_null() => {
+            Datum::list([key.clone(), Datum::Null])
+        }
+        (Some("read" | "get"), _) => Datum::Null,
+        _ => completion.value.clone(),
+    };
+    JepsenEntry { value, ..completion.clone() }
 }
 
 impl HistoryReader {
@@ -242,7 +267,7 @@ impl HistoryReader {
             (None, None) => {
                 if let Some((line, ..)) = self.deferred.first() {
                     self.line = *line;
-                    return Err("this transaction was not invoked: add its `invoke` before it".into());
+                    return Err("this operation was not invoked: add its `invoke` before it".into());
                 }
                 let is_final = entry.is_final;
                 let number = self.invoke(process, entry)?;
@@ -263,14 +288,14 @@ impl HistoryReader {
                 Ok(())
             }
             (Some(outcome), None) => {
-                if self.deferred.len() < self.file.history.operations().len() || steps(&entry.value).is_none()
-                {
+                let needs_invocation = !self.ignores_time && steps(&entry.value).is_none();
+                if self.deferred.len() < self.file.history.operations().len() || needs_invocation {
                     return Err(format!(
                         "{} completes an operation that it has not invoked: add its `invoke` before it",
                         subject()
                     ));
                 }
-                self.invoke(process, entry.clone())?;
+                self.invoke(process, invocation_of(&entry))?;
                 self.deferred.push((self.line, outcome, entry));
                 Ok(())
             }
@@ -300,7 +325,7 @@ impl HistoryReader {
     }
 
     fn finish(mut self) -> HistoryFile {
-        self.file.lacks_invocations = !self.deferred.is_empty();
+        self.file.lacks_invocations = !self.deferred.is_empty() && !self.ignores_time;
         for (number, (line, outcome, entry)) in (0..).zip(std::mem::take(&mut self.deferred)) {
             self.line = line;
             self.complete(number, outcome, entry);

@@ -102,7 +102,12 @@ impl<Q: Clone + Debug + 'static, R: Clone + Debug + 'static> ClientWorkload<Q, R
             })
         });
         // Registers have the same defaults, and are checked for linearizability too.
-        ClientWorkload { settings: ReadyWorkload::new(WorkloadKind::Register), fixed, factory }
+        ClientWorkload {
+            settings: ReadyWorkload::new(WorkloadKind::Register),
+            fixed,
+            has_tokens: false,
+            factory,
+        }
     }
 }
 

@@ -108,7 +108,12 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
         let mapping = Arc::new(WorkloadMapping { request: Box::new(request), returned });
         let factory: SourceFactory<Q, R> =
             Box::new(move |settings, setup| Box::new(ReadySource::new(settings, mapping.clone(), setup)));
-        ClientWorkload { settings: ReadyWorkload::new(kind), fixed: Default::default(), factory }
+        ClientWorkload {
+            settings: ReadyWorkload::new(kind),
+            fixed: Default::default(),
+            has_tokens: false,
+            factory,
+        }
     }
 
     /// Linearizable registers: `write(key, value)`, and `read(key)`, which returns a [`Value`](Returned::Value).

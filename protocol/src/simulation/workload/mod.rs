@@ -2,7 +2,7 @@
 //!
 //! - `kinds` maps the ready workloads to a protocol's types, and `ready` runs them
 //! - `generated` runs a user's own requests, and `search` checks them against the user's model
-//! - `source` is what both have in common, and `steady` follows either in some seeds
+//! - `source` is what both have in common, `wrapped` adds ids or tokens to its requests, and `steady` follows either in some seeds
 
 mod generated;
 mod kinds;
@@ -10,10 +10,11 @@ mod ready;
 mod search;
 mod source;
 mod steady;
+mod wrapped;
 
 pub use generated::{ReferenceModel, RequestDraw};
 pub use kinds::{Returned, TxnStep};
-pub(super) use source::{NextRequest, OperationLog, POLL, RequestEnd, RequestSource};
+pub(super) use source::{NextRequest, OperationLog, POLL, RequestEnd, RequestSource, SessionScope};
 
 use super::clients::ClientsSetup;
 use super::phases::RunPhases;
@@ -22,11 +23,10 @@ use seedfast_harness::__private::time_stretch;
 use seedfast_harness::checkers::ConsistencyModel;
 use seedfast_harness::workloads::ReadyWorkload;
 use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Nanos;
-use seedfast_sim::evidence::Evidence;
 use std::sync::Arc;
 use std::time::Duration;
 use steady::SteadySource;
+use wrapped::{RequestWrapper, WrappedSource};
 
 type SourceFactory<Q, R> =
     Box<dyn Fn(ReadyWorkload, &ClientsSetup) -> Box<dyn RequestSource<Q, R>> + Send + Sync>;
@@ -36,6 +36,7 @@ type SourceFactory<Q, R> =
 pub struct ClientWorkload<Q, R> {
     pub(super) settings: ReadyWorkload,
     fixed: FixedSettings,
+    has_tokens: bool,
     factory: SourceFactory<Q, R>,
 }
 
@@ -91,12 +92,49 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
         self,
         combine: impl Fn(RequestId, Q) -> P + Send + Sync + 'static,
     ) -> ClientWorkload<P, R> {
-        let combine = Arc::new(combine);
+        self.wrapped(RequestWrapper {
+            wrap: Box::new(move |client, sequence: &mut u64, request| {
+                *sequence += 1;
+                combine(RequestId { client: client as u64, sequence: *sequence }, request)
+            }),
+            update: Box::new(|_, _| ()),
+        })
+    }
+
+    /// Gives each client a token, which begins as `T::default()`. `attach` adds it to a request, and `update` takes the
+    /// response of each operation that has succeeded.
+    ///
+    /// Under a causal model, a client without a token stays with one node, and begins a new session if it has to move.
+    /// With one, it moves freely, and all its operations are one session.
+    pub fn with_tokens<T: Default + 'static, P: 'static>(
+        mut self,
+        attach: impl Fn(&T, Q) -> P + Send + Sync + 'static,
+        update: impl Fn(&mut T, &R) + Send + Sync + 'static,
+    ) -> ClientWorkload<P, R> {
+        self.has_tokens = true;
+        self.wrapped(RequestWrapper {
+            wrap: Box::new(move |_, token, request| attach(token, request)),
+            update: Box::new(update),
+        })
+    }
+
+    fn wrapped<T: Default + 'static, P: 'static>(
+        self,
+        wrapper: RequestWrapper<T, P, Q, R>,
+    ) -> ClientWorkload<P, R> {
+        let wrapper = Arc::new(wrapper);
         let factory: SourceFactory<P, R> = Box::new(move |settings, setup| {
-            let inner = (self.factory)(settings, setup);
-            Box::new(IdentifiedSource { inner, combine: combine.clone(), sequences: vec![0; setup.clients] })
+            Box::new(WrappedSource::new((self.factory)(settings, setup), wrapper.clone(), setup.clients))
         });
-        ClientWorkload { settings: self.settings, fixed: self.fixed, factory }
+        ClientWorkload { settings: self.settings, fixed: self.fixed, has_tokens: self.has_tokens, factory }
+    }
+
+    pub(super) fn sessions(&self) -> SessionScope {
+        match self.settings.model.is_causal() {
+            true if self.has_tokens => SessionScope::Client,
+            true => SessionScope::Server,
+            false => SessionScope::UntilDoubt,
+        }
     }
 
     pub(super) fn begin(&self, setup: &ClientsSetup) -> Result<Box<dyn RequestSource<Q, R>>, String> {
@@ -140,60 +178,5 @@ pub(super) fn time_dependence(failure: &FailureRecord) -> Option<TimeDependence>
         steady::JUDGE => Some(TimeDependence::Deadline),
         ready::DURABILITY => Some(TimeDependence::Missing),
         _ => MISSING_WRITES.contains(&failure.identity.rule.as_str()).then_some(TimeDependence::Missing),
-    }
-}
-
-struct IdentifiedSource<P, Q, R> {
-    inner: Box<dyn RequestSource<Q, R>>,
-    combine: Arc<dyn Fn(RequestId, Q) -> P>,
-    /// The last number of each client.
-    sequences: Vec<u64>,
-}
-
-impl<P, Q, R> IdentifiedSource<P, Q, R> {
-    fn identified(&mut self, client: usize, request: Q) -> P {
-        self.sequences[client] += 1;
-        (self.combine)(RequestId { client: client as u64, sequence: self.sequences[client] }, request)
-    }
-}
-
-impl<P, Q, R> RequestSource<P, R> for IdentifiedSource<P, Q, R> {
-    fn next(&mut self, client: usize, now: Nanos, log: &mut OperationLog) -> NextRequest<P> {
-        match self.inner.next(client, now, log) {
-            NextRequest::Send(request) => NextRequest::Send(self.identified(client, request)),
-            NextRequest::Wait(until) => NextRequest::Wait(until),
-            NextRequest::Done => NextRequest::Done,
-        }
-    }
-
-    fn end(
-        &mut self,
-        client: usize,
-        now: Nanos,
-        end: RequestEnd<'_, R>,
-        log: &mut OperationLog,
-    ) -> Result<Nanos, String> {
-        self.inner.end(client, now, end, log)
-    }
-
-    fn is_reading(&self, client: usize) -> Option<bool> {
-        self.inner.is_reading(client)
-    }
-
-    fn extra(&mut self, client: usize) -> P {
-        let request = self.inner.extra(client);
-        self.identified(client, request)
-    }
-
-    fn extra_completed(&mut self, response: &R) {
-        self.inner.extra_completed(response);
-    }
-
-    fn awaited(&self) -> String {
-        self.inner.awaited()
-    }
-
-    fn judge(&self, log: &OperationLog, evidence: &mut Evidence) -> Vec<FailureRecord> {
-        self.inner.judge(log, evidence)
     }
 }

@@ -57,7 +57,7 @@ pub(super) struct ReadySource<Q, R> {
 /// Whether a node can satisfy a model without coordination. Under the others, the loss of a node excuses no lost write.
 pub(super) fn allows_local_writes(model: ConsistencyModel) -> bool {
     use ConsistencyModel::{Counter, Queue, ReadCommitted, ReadUncommitted, Set, SetFull};
-    matches!(model, Set | SetFull | Counter | Queue | ReadUncommitted | ReadCommitted)
+    model.is_causal() || matches!(model, Set | SetFull | Counter | Queue | ReadUncommitted | ReadCommitted)
 }
 
 impl<Q, R> ReadySource<Q, R> {

@@ -1,6 +1,8 @@
 //! The interface between the clients of a run and their workload.
 
+use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_harness::__private::set_process;
 use seedfast_harness::checkers::{ClientHistory, CompletionType, Datum, EntrySource};
 use seedfast_harness::sampler::MILLI;
 use seedfast_sim::__private::FailureRecord;
@@ -59,6 +61,17 @@ pub(crate) trait RequestSource<Q, R> {
     fn judge(&self, log: &OperationLog, evidence: &mut Evidence) -> Vec<FailureRecord>;
 }
 
+/// Which operations of a client form one process of the history.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SessionScope {
+    /// Those until one is in doubt. That one may overlap the later ones, which therefore belong to a new process.
+    UntilDoubt,
+    /// Those that one node has completed. The client stays with that node for as long as it responds.
+    Server,
+    /// All of them, because the client carries a token.
+    Client,
+}
+
 /// What has happened to the clients of a run.
 pub(crate) struct OperationLog {
     pub(crate) history: ClientHistory,
@@ -82,6 +95,7 @@ pub(crate) struct OperationLog {
     pub(crate) arrivals: BTreeMap<u32, usize>,
     /// The operations that a server has reported as completed, whether or not their clients have learned it.
     pub(crate) executed: BTreeSet<u32>,
+    pub(crate) sessions: SessionScope,
     /// The clients are the endpoints after the nodes.
     nodes: u8,
     /// The process of each client in the history.
@@ -90,7 +104,7 @@ pub(crate) struct OperationLog {
 }
 
 impl OperationLog {
-    pub(crate) fn new(nodes: u8, clients: usize, awaits_convergence: bool) -> Self {
+    pub(crate) fn new(nodes: u8, clients: usize, sessions: SessionScope, awaits_convergence: bool) -> Self {
         let mut history = ClientHistory::default();
         history.node_names.extend((0..nodes).map(|node| format!("n{node}")));
         history.node_names.extend((0..clients).map(|client| format!("c{client}")));
@@ -106,6 +120,7 @@ impl OperationLog {
             last_progress: 0,
             arrivals: BTreeMap::new(),
             executed: BTreeSet::new(),
+            sessions,
             nodes,
             processes: (0..clients as u64).collect(),
             pending: vec![None; clients],
@@ -123,8 +138,14 @@ impl OperationLog {
 
     pub(super) fn invoke(&mut self, client: usize, now: Nanos, f: &str, key: Datum, argument: Datum) {
         let source = EntrySource::Node(self.endpoint(client).into());
-        self.pending[client] =
-            Some(self.history.invoke(now, source, self.processes[client], f, key, argument));
+        let process = match self.sessions {
+            // Until it succeeds, it is not certain which node executes it, so it has a process of its own.
+            SessionScope::Server => {
+                (self.processes.len() * MAX_NODES + self.history.operations().len()) as u64
+            }
+            SessionScope::UntilDoubt | SessionScope::Client => self.processes[client],
+        };
+        self.pending[client] = Some(self.history.invoke(now, source, process, f, key, argument));
     }
 
     /// Completes the pending operation of a client, and returns its number.
@@ -143,9 +164,13 @@ impl OperationLog {
             outcome,
             result,
         );
-        // An operation in doubt may overlap the later ones of its client, which therefore belong to a new process.
-        if outcome == CompletionType::Info {
-            self.processes[client] += self.processes.len() as u64;
+        let clients = self.processes.len() as u64;
+        match (self.sessions, outcome) {
+            (SessionScope::UntilDoubt, CompletionType::Info) => self.processes[client] += clients,
+            (SessionScope::Server, CompletionType::Ok) => {
+                set_process(&mut self.history, operation, client as u64 + clients * u64::from(self.server.0));
+            }
+            _ => {}
         }
         operation
     }
