@@ -52,6 +52,9 @@ Mistakes == { "none",
     "no_ballot_check_on_accept",       \* a node votes below its promise
     "promise_reports_above_from_only", \* a promise leaves out the slot that was asked from
     "commit_any_ballot",               \* the commit index decides votes of any ballot
+    "commit_of_lower_ballot",          \* a node takes a commit index from below its promise
+    "superseded_leader_stays",         \* a leader learns another value than it proposed, and leads on
+    "propose_against_decided",         \* a new leader proposes another value than it has learned
     "learn_undecided",                 \* a Learn is answered with a vote
     "fill_hole_locally",               \* a follower takes a slot it lacks for a no-op
     "reuse_ballot_after_restart",      \* a restarted node goes on with its former ballot
@@ -183,6 +186,7 @@ MayPropose(b, s, Q) ==
         ELSE IF Hole(b, s, Q) THEN {Noop} ELSE Fresh(b, s)
 
 \* PMS phase 2(a): a leader with a quorum's promises proposes at any open slot, several in flight.
+\* It may have learned a slot since its Prepare, even from a higher ballot (`Leader::begin').
 Propose(n, b, s) ==
     /\ \/ ~ \E m \in proposes : m.b = b /\ m.s = s
        \/ Bug = "reuse_ballot_after_restart"
@@ -190,6 +194,7 @@ Propose(n, b, s) ==
     /\ \E Q \in Quorum :
         /\ Promised(b, Q)
         /\ \E v \in MayPropose(b, s, Q) :
+            /\ decided[n][s] \in {None, v} \/ Bug = "propose_against_decided"
             /\ proposes' = proposes \cup {[b |-> b, s |-> s, v |-> v]}
             /\ IF OwnVoteAtOnce
                THEN /\ votes'     = [votes EXCEPT ![n][s] = [b |-> b, v |-> v]]
@@ -222,36 +227,51 @@ Apply(n, s, v) ==
                       THEN [applied EXCEPT ![n] = Append(@, v)]
                       ELSE [applied EXCEPT ![n] = [i \in 1..Prefix(d) |-> d[i]]]
 
-\* PMS 2.3: the leader receives a quorum of Accepted replies, and its heartbeats carry how far
-\* the log is decided without a hole.
+\* Node n decides slot s.  If it leads ballot b, its heartbeats carry how far its log is decided
+\* without a hole, however it came to know that.
+Announce(n, b, s, v) ==
+    LET c == Prefix([decided[n] EXCEPT ![s] = v])
+    IN  commits' = IF b = 0 \/ c = 0 THEN commits ELSE commits \cup {[b |-> b, c |-> c]}
+
+\* PMS 2.3: the leader receives a quorum of Accepted replies.
 Decide(n, m) ==
     /\ decided[n][m.s] # m.v
     /\ Chosen(m.b, m.s, m.v)
     /\ Apply(n, m.s, m.v)
-    /\ LET c == Prefix([decided[n] EXCEPT ![m.s] = m.v])
-       IN  commits' = IF c = 0 THEN commits ELSE commits \cup {[b |-> m.b, c |-> c]}
+    /\ Announce(n, m.b, m.s, m.v)
     /\ UNCHANGED <<bal, votes, lead, prepares, promises, proposes, accepteds>>
 
 \* PML on catch-up: a commit index decides the slots below it where the node voted
 \* in the leader's ballot; of the others it says only that they are decided.
+\* One from below the node's promise is ignored (`Paxos::admits'): the node may lead by now, and
+\* have proposed another value there.  StaleCommit shows such a run.
 RecvCommit(n, m, s) ==
     /\ s =< m.c
+    /\ m.b >= bal[n] \/ Bug = "commit_of_lower_ballot"
     /\ \/ /\ \/ votes[n][s].b = m.b
              \/ Bug = "commit_any_ballot" /\ votes[n][s].b > 0
           /\ decided[n][s] # votes[n][s].v
           /\ Apply(n, s, votes[n][s].v)
+          /\ Announce(n, lead[n], s, votes[n][s].v)
        \/ /\ Bug = "fill_hole_locally" /\ votes[n][s].b = 0 /\ decided[n][s] = None
           /\ Apply(n, s, Noop)
-    /\ UNCHANGED <<bal, votes, lead, prepares, promises, proposes, accepteds, commits>>
+          /\ UNCHANGED commits
+    /\ UNCHANGED <<bal, votes, lead, prepares, promises, proposes, accepteds>>
 
-\* PML on catch-up: a node asks another what it decided at a slot.
+\* PML on catch-up: a node asks another what it decided at a slot.  A leader that proposed
+\* another value there steps down (`Paxos::is_superseded'), because its next commit index would
+\* decide the votes for that value.  The code also does so if it proposed none, which is a Restart.
 Learn(n, from, s) ==
     LET v == IF Bug = "learn_undecided" /\ decided[from][s] = None
              THEN votes[from][s].v ELSE decided[from][s]
+        isSuperseded == \E m \in proposes : m.b = lead[n] /\ m.s = s /\ m.v # v
+        b == IF isSuperseded /\ Bug # "superseded_leader_stays" THEN 0 ELSE lead[n]
     IN  /\ v # None
         /\ decided[n][s] # v
         /\ Apply(n, s, v)
-        /\ UNCHANGED <<bal, votes, lead, prepares, promises, proposes, accepteds, commits>>
+        /\ lead' = [lead EXCEPT ![n] = b]
+        /\ Announce(n, b, s, v)
+        /\ UNCHANGED <<bal, votes, prepares, promises, proposes, accepteds>>
 
 \* PMS 2.5: a node restarts with its promise and its votes; it leads nothing, and what it will
 \* lead next has a higher ballot.
