@@ -1,7 +1,7 @@
 //! `cargo xtask python`: lints Python files with Ruff, and checks their types with mypy.
 
 use crate::{TaskResult, shell};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 pub(crate) fn run() -> TaskResult {
     let list = ["ls-files", "--cached", "--others", "--exclude-standard", "*.py"];
@@ -18,10 +18,15 @@ pub(crate) fn run() -> TaskResult {
 
 /// Returns a virtual environment with the tools that a file of requirements lists.
 pub(crate) fn environment(name: &str, requirements: &str) -> TaskResult<PathBuf> {
+    environment_with(Path::new("python3"), name, requirements)
+}
+
+/// Like [`environment`], for any interpreter.
+pub(crate) fn environment_with(python: &Path, name: &str, requirements: &str) -> TaskResult<PathBuf> {
     let tools = shell::target().join("tools").join(name);
     let pip = tools.join("bin/pip");
     if !pip.exists() {
-        shell::run(shell::command("python3").args(["-m", "venv"]).arg(&tools))?;
+        shell::run(shell::command(python).args(["-m", "venv"]).arg(&tools))?;
     }
     shell::run(shell::command(pip).args([
         "install",
