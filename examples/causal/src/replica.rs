@@ -16,7 +16,7 @@ const MAX_BATCH: usize = 64;
 /// The mistakes that `--set bug=N` plants, from 1.
 #[derive(Clone, Copy, PartialEq)]
 enum CausalBug {
-    /// An update waits for the earlier ones of its node, but not for those of other nodes.
+    /// Each node sends only its own updates, and they wait for none of another node.
     IgnoresDependencies,
     /// The hybrid clock does not advance with the updates of other nodes. That goes unnoticed while the clocks agree.
     TrustsWallClocks,
@@ -155,8 +155,17 @@ impl TypedProcess for CausalReplica {
                 let is_missing = |update: &&CausalUpdate| {
                     update.dependencies.count(update.origin) >= theirs.count(update.origin)
                 };
-                let missing: Vec<_> =
-                    self.updates.iter().filter(is_missing).take(MAX_BATCH).cloned().collect();
+                let is_offered = |update: &&CausalUpdate| {
+                    update.origin == self.node || self.bug != Some(CausalBug::IgnoresDependencies)
+                };
+                let missing: Vec<_> = self
+                    .updates
+                    .iter()
+                    .filter(is_missing)
+                    .filter(is_offered)
+                    .take(MAX_BATCH)
+                    .cloned()
+                    .collect();
                 if !missing.is_empty() {
                     self.log.send_when_durable(from, &CausalMessage::Updates(missing), cx);
                 }
