@@ -27,6 +27,7 @@ pub use crate::requests::{
     COMMAND_GROUPS, Conversation, FAULT_AT_REQUEST, KEY_MARK, NO_RECOVERY, NO_TIMEOUT, RequestDeviation,
     RequestFault, RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
 };
+pub use crate::scene::hooks::SceneHooks;
 pub use crate::strike::directed::DirectedStep;
 pub use crate::strike::operator::{OperatorStep, OperatorVerb, OperatorWork};
 pub use crate::strike::sentence::{AT_DEADLINE, reset_sentence, strike_sentence, with_reasons};

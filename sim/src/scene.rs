@@ -1,6 +1,7 @@
 //! What a scenario provides to a world: processes, clients, and checks.
 
 mod damage;
+pub(crate) mod hooks;
 
 use crate::disk::DeviceModel;
 use crate::evidence::Evidence;
@@ -332,9 +333,11 @@ pub trait Scene {
     /// to serve without that node, and the node need not keep up.
     fn impaired(&mut self, _at: Instant, _node: NodeId, _is: bool) {}
 
-    /// Reports that the health of some links may have changed.
+    /// Returns the further hooks of the scene, if it has any. This trait gains no other method.
     #[doc(hidden)]
-    fn links_changed(&mut self, _health: &dyn Fn(NodeId, NodeId) -> crate::__private::LinkHealth) {}
+    fn private_hooks(&mut self) -> Option<&mut dyn crate::__private::SceneHooks> {
+        None
+    }
 
     /// Chooses the node for a strike whose time has come. With `None`, the scene drops it, or keeps its number for
     /// [`due_strike`](Self::due_strike).

@@ -1,6 +1,7 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
 mod failures;
+mod hooks;
 mod requests;
 
 use crate::FileSystem;
@@ -25,7 +26,7 @@ use seedfast_boundary::{
 };
 use seedfast_harness::judges::LogJudge;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{FailureRecord, LinkHealth, RunPlan};
+use seedfast_sim::__private::{FailureRecord, RunPlan, SceneHooks};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -337,8 +338,8 @@ impl Scene for ProgramScene {
         self.steering.latencies.get(&(from.0, to.0)).copied().unwrap_or_default()
     }
 
-    fn links_changed(&mut self, health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {
-        self.progress.links.update(self.kernels.len() as u8, health);
+    fn private_hooks(&mut self) -> Option<&mut dyn SceneHooks> {
+        Some(self)
     }
 
     fn postpone_heal(&mut self, at: Instant) -> Option<Instant> {
