@@ -33,7 +33,7 @@ pub use crate::run::threads::WorkerThreads;
 pub use crate::run::trial::Trial;
 pub use crate::show::recorded::{DescribedEvent, recorded_page};
 pub use crate::store::privacy::decode_leniently;
-pub use crate::store::written_plan::is_time_field;
+pub use crate::store::written_times::without_units;
 pub use crate::testing::directed::{judge_directed, name_with_settings};
 
 pub mod traffic {

@@ -19,6 +19,10 @@ pub use crate::failure::{
 pub use crate::hashing::hash_in_pieces;
 pub use crate::host::{ClockCopy, ProcessCreation, ProcessHost};
 pub use crate::panics::CarriedPanic;
+pub use crate::plan::description::{
+    AwaitedEvent, EffectKind, FaultDescription, FaultExecutor, KernelStrike, NodeOutage, SceneStrike,
+};
+pub use crate::plan::fields::each_size;
 pub use crate::plan::{
     AimedCrash, PlanKey, PlanNumbers, ProgramFault, RunFault, RunPlan, RunSchedule, SIGNAL_NAMES,
     SwitchTrigger, ThreadSwitch, TimedFault, is_effect_name, signal_name,

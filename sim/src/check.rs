@@ -2,10 +2,12 @@
 //! effect, or a probability above one, every run could pass without testing anything.
 
 use crate::deviation::Deviation;
+use crate::plan::fields::EffectField;
 use crate::plan::{RunFault, RunSchedule};
 use crate::schedule::{Clock, Disk, Fault, Impairment, Network, Place, Ppm, Target, Turns};
+use crate::strike::PlannedStrike;
 use crate::strike::operator::OperatorStep;
-use crate::strike::{PlannedStrike, StrikeEffect};
+use crate::strike::triggers::TriggerRule;
 use crate::trace::codec::commands::{CommandReceiver, command_mistake};
 use seedfast_boundary::Duration;
 
@@ -170,30 +172,7 @@ impl RunSchedule {
     fn check_strike(&self, strike: &PlannedStrike) -> Checked {
         bounded("lasts", strike.lasts().unwrap_or_default())?;
         bounded("delay", strike.moment.as_ref().map_or(0, |moment| moment.delay))?;
-        match &strike.effect {
-            StrikeEffect::Directed(step) => step.check(self.clients)?,
-            StrikeEffect::SlowThreads { delay, .. } => bounded("delay", *delay)?,
-            StrikeEffect::Late { messages, delay, .. } => {
-                bounded("delay", *delay)?;
-                check_probability("share", messages.share)?;
-            }
-            StrikeEffect::Operator(step) => self.check_step(step)?,
-            StrikeEffect::Triggers(rule) => {
-                rule.steps.iter().try_for_each(|step| self.check_step(step))?;
-                bounded("timeout", rule.timeout.unwrap_or_default())?;
-                check_probability("armed", rule.armed)?;
-                check_probability("chance", rule.follow_up.map_or(0, |follow_up| follow_up.chance))?;
-                check_probability("share", rule.late.map_or(0, |late| late.share))?;
-                for limit in &rule.limits {
-                    if matches!(limit, Fault::Heal | Fault::Control { .. }) {
-                        return Err("neither the heal nor a command can be a limit".into());
-                    }
-                    self.check_fault(&limit.clone().into())
-                        .map_err(|what| format!("the limit `{limit}`: {what}"))?;
-                }
-            }
-            _ => {}
-        }
+        strike.effect.clone().fields().into_iter().try_for_each(|field| self.check_field(field))?;
         strike.effect.parts().into_iter().try_for_each(|fault| {
             if fault == Fault::Heal || fault.strike().is_some() {
                 return Err("a strike can contain neither the heal nor another strike".into());
@@ -206,6 +185,37 @@ impl RunSchedule {
         let mut highest = 0;
         strike.clone().each_endpoint(&mut |endpoint| highest = highest.max(*endpoint));
         self.check_endpoint(highest)
+    }
+
+    fn check_field(&self, field: EffectField<'_>) -> Checked {
+        match field {
+            EffectField::Delay(name, delay) => bounded(name, *delay),
+            EffectField::Probability(name, ppm) => check_probability(name, *ppm),
+            EffectField::Messages(messages) => check_probability("share", messages.share),
+            EffectField::Directed(step) => step.check(self.clients),
+            EffectField::Step(step) => self.check_step(step),
+            EffectField::Rule(rule) => self.check_rule(rule),
+            EffectField::Count(_) => Ok(()),
+            // These are checked for the strike as a whole.
+            EffectField::Lasts(_)
+            | EffectField::Endpoints(_)
+            | EffectField::Plain(_)
+            | EffectField::Part(_) => Ok(()),
+        }
+    }
+
+    fn check_rule(&self, rule: &TriggerRule) -> Checked {
+        rule.steps.iter().try_for_each(|step| self.check_step(step))?;
+        bounded("timeout", rule.timeout.unwrap_or_default())?;
+        check_probability("armed", rule.armed)?;
+        check_probability("chance", rule.follow_up.map_or(0, |follow_up| follow_up.chance))?;
+        check_probability("share", rule.late.map_or(0, |late| late.share))?;
+        rule.limits.iter().try_for_each(|limit| {
+            if matches!(limit, Fault::Heal | Fault::Control { .. }) {
+                return Err("neither the heal nor a command can be a limit".into());
+            }
+            self.check_fault(&limit.clone().into()).map_err(|what| format!("the limit `{limit}`: {what}"))
+        })
     }
 
     fn check_step(&self, step: &OperatorStep) -> Checked {

@@ -3,8 +3,8 @@
 
 use crate::store::bundle::SavedVerdict;
 use seedfast_boundary::Duration;
-use seedfast_sim::__private::{PlanNumbers, RunFault, RunSchedule};
-use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::__private::{PlanNumbers, RunFault, RunSchedule, each_size};
+use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
 use twox_hash::XxHash3_128;
 
@@ -193,7 +193,8 @@ impl Cost {
         if strike.effect.is_group() {
             strike.effect.parts().iter().for_each(|part| self.fault(part, endpoints));
         } else {
-            self.numbers(&[strike.lasts(), strike_size(strike)].map(Option::unwrap_or_default));
+            self.numbers(&[strike.lasts().unwrap_or_default()]);
+            self.numbers(&strike_sizes(strike));
         }
     }
 
@@ -242,13 +243,11 @@ impl Cost {
     }
 }
 
-/// Returns the number of a strike's effect that shrinking lowers beside its duration, if it has one.
-pub(super) fn strike_size(strike: &PlannedStrike) -> Option<u64> {
-    match strike.effect {
-        StrikeEffect::Reset { skip, .. } => Some(skip.into()),
-        StrikeEffect::SlowThreads { delay, .. } | StrikeEffect::Late { delay, .. } => Some(delay),
-        _ => None,
-    }
+/// Returns the numbers of a strike's effect that shrinking lowers beside its duration.
+pub(super) fn strike_sizes(strike: &PlannedStrike) -> Vec<u64> {
+    let mut sizes = Vec::new();
+    each_size(&mut strike.effect.clone(), &mut |size| sizes.push(*size));
+    sizes
 }
 
 /// The rank of most faults, and of all that are not plain.

@@ -1,9 +1,9 @@
 //! Finds every number of a plan that can be made simpler, and the simpler numbers to try.
 
-use super::case::{CALM_NETWORK, SYNC, WRITE, changed, digits};
-use seedfast_sim::__private::{PlanNumbers, RunFault, RunPlan, RunSchedule};
+use super::case::{CALM_NETWORK, SYNC, WRITE, changed, digits, strike_sizes};
+use seedfast_sim::__private::{PlanNumbers, RunFault, RunPlan, RunSchedule, each_size};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{Clock, Cut, Disk, Fault, Network, Place};
 
 /// A number of a plan, with a function that replaces it.
@@ -200,30 +200,40 @@ fn of_clock(knobs: &mut Vec<Knob>, clock: Clock, index: usize) {
     }));
 }
 
+/// Returns a number of the strike that has this index in the schedule.
+fn strike_knob(
+    strike: &PlannedStrike,
+    index: usize,
+    value: u64,
+    set: impl Fn(&mut PlannedStrike, u64) + 'static,
+) -> Knob {
+    let strike = strike.clone();
+    Knob::new(value, 0, move |plan, value| {
+        plan.schedule_mut().faults[index].fault = changed(&strike, |strike| set(strike, value)).into();
+    })
+}
+
 fn of_strike(knobs: &mut Vec<Knob>, strike: &PlannedStrike, index: usize) {
-    let mut number = |value: u64, set: fn(&mut PlannedStrike, u64)| {
-        let strike = strike.clone();
-        knobs.push(Knob::new(value, 0, move |plan, value| {
-            plan.schedule_mut().faults[index].fault = changed(&strike, |strike| set(strike, value)).into();
-        }));
-    };
-    number(strike.lasts().unwrap_or_default(), |strike, value| {
+    knobs.push(strike_knob(strike, index, strike.lasts().unwrap_or_default(), |strike, value| {
         strike.effect.durations_mut().into_iter().for_each(|lasts| *lasts = value);
-    });
-    if let Some(value) = super::case::strike_size(strike) {
-        number(value, |strike, value| match &mut strike.effect {
-            StrikeEffect::Reset { skip, .. } => *skip = value as u32,
-            StrikeEffect::SlowThreads { delay, .. } | StrikeEffect::Late { delay, .. } => *delay = value,
-            _ => {}
-        });
+    }));
+    for (position, size) in strike_sizes(strike).into_iter().enumerate() {
+        knobs.push(strike_knob(strike, index, size, move |strike, value| {
+            let mut positions = 0..;
+            each_size(&mut strike.effect, &mut |size| {
+                if positions.next() == Some(position) {
+                    *size = value;
+                }
+            });
+        }));
     }
     if let Some(moment) = &strike.moment {
-        number(moment.skip, |strike, value| {
+        knobs.push(strike_knob(strike, index, moment.skip, |strike, value| {
             set(strike.moment.as_mut().map(|moment| &mut moment.skip), value)
-        });
-        number(moment.delay, |strike, value| {
+        }));
+        knobs.push(strike_knob(strike, index, moment.delay, |strike, value| {
             set(strike.moment.as_mut().map(|moment| &mut moment.delay), value)
-        });
+        }));
     }
 }
 

@@ -15,3 +15,4 @@ mod scenario_source;
 pub(crate) mod scenarios;
 pub(crate) mod target;
 pub(crate) mod written_plan;
+pub(crate) mod written_times;

@@ -14,6 +14,7 @@
 //! ]
 //! ```
 
+use super::written_times::{with_units, without_units};
 use crate::base::layout;
 use seedfast_sim::__private::{PlanKey, PlanNumbers, RunPlan, RunSchedule, TimedFault};
 use seedfast_sim::Plan;
@@ -22,12 +23,6 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
-/// The fields that are nanoseconds, beside those with one of the endings.
-const TIME_FIELDS: [&str; 11] =
-    ["at", "end", "lasts", "turn", "period", "delay", "by", "hold", "downtime", "timeout", "held-reply"];
-const TIME_ENDINGS: [&str; 5] = ["_min", "_max", "_offset", "restart_after", "halted_after"];
-/// The tables in which those names mean something else: shares of a timeout, and an offset on a device.
-const WITHOUT_TIMES: [&str; 2] = ["times", "place"];
 /// The units, from the largest, each with its number of decimal places.
 const UNITS: [(&str, usize); 4] = [("s", 9), ("ms", 6), ("us", 3), ("ns", 0)];
 /// The fields that come first and last in their table. The others are in alphabetical order.
@@ -48,22 +43,11 @@ const FIRST: [&str; 13] = [
 ];
 const LAST: [&str; 4] = ["moment", "clock", "fault", "limits"];
 
-/// Whether a field of a schedule is a time.
-pub fn is_time_field(name: &str) -> bool {
-    TIME_FIELDS.contains(&name) || TIME_ENDINGS.iter().any(|end| name.ends_with(end))
-}
-
 /// Formats a plan as the table `name`.
 pub(super) fn text(name: &str, plan: &RunPlan) -> Result<String, toml::ser::Error> {
     let (parameters, settings): (PlanNumbers, PlanNumbers) =
         plan.numbers().clone().into_iter().partition(|(key, _)| matches!(key, PlanKey::Parameter(_)));
-    let mut schedule = json!(plan.schedule());
-    each_time(&mut schedule, &mut |_, time| {
-        if let Some(nanos) = time.as_number().and_then(serde_json::Number::as_i128) {
-            *time = with_unit(nanos).into();
-        }
-    });
-    let mut table = json!({ "schedule": schedule });
+    let mut table = json!({ "schedule": with_units(plan.schedule(), with_unit) });
     for (name, numbers) in [("parameters", parameters), ("settings", settings)] {
         if !numbers.is_empty() {
             table[name] = json!(numbers);
@@ -92,23 +76,6 @@ impl Serialize for InReadingOrder<'_> {
     }
 }
 
-/// Calls `visit` with the name and the value of each time within a value.
-fn each_time(value: &mut Value, visit: &mut dyn FnMut(&str, &mut Value)) {
-    match value {
-        Value::Array(elements) => elements.iter_mut().for_each(|element| each_time(element, visit)),
-        Value::Object(fields) => {
-            for (name, value) in fields {
-                if is_time_field(name) {
-                    visit(name, value);
-                } else if !WITHOUT_TIMES.contains(&name.as_str()) {
-                    each_time(value, visit);
-                }
-            }
-        }
-        _ => {}
-    }
-}
-
 /// Formats nanoseconds without a loss.
 fn with_unit(nanos: i128) -> String {
     let fits = |(_, places): &(&str, usize)| nanos.abs() >= 10_i128.pow(*places as u32);
@@ -129,19 +96,6 @@ fn nanos_of(time: &str) -> Option<serde_json::Number> {
         return None;
     }
     serde_json::Number::from_i128(format!("{whole}{fraction:0<places$}").parse().ok()?)
-}
-
-/// Replaces the times within a value by nanoseconds. A number without a unit is that already.
-fn without_units(mut value: Value) -> Result<Value, String> {
-    let mut mistake = None;
-    each_time(&mut value, &mut |name, time| match time.as_str().and_then(nanos_of) {
-        Some(nanos) => *time = nanos.into(),
-        None if time.is_i64() || time.is_u64() => {}
-        None => {
-            mistake = Some(format!("`{name}` is {time}: write a time in s, ms, us or ns, such as \"1.5s\""))
-        }
-    });
-    mistake.map_or(Ok(value), Err)
 }
 
 /// A plan as it is read.
@@ -171,7 +125,8 @@ struct WrittenFault {
 }
 
 fn read_fault<'de, D: Deserializer<'de>>(from: D) -> Result<TimedFault, D::Error> {
-    let fields = without_units(Map::deserialize(from)?.into()).map_err(D::Error::custom)?;
+    let fields = Map::deserialize(from)?.into();
+    let fields = without_units(&fields, TimedFault::each_time, nanos_of).map_err(D::Error::custom)?;
     serde_json::from_value(fields).map_err(Error::custom)
 }
 
@@ -218,7 +173,7 @@ impl WrittenPlan {
 }
 
 fn read_world(fields: Map<String, Value>) -> Result<RunSchedule, String> {
-    let world = without_units(fields.into())?;
+    let world = without_units(&fields.into(), RunSchedule::each_time, nanos_of)?;
     // Serde does not name the field whose value is wrong.
     for (name, value) in world.as_object().into_iter().flatten() {
         let mut alone = json!(RunSchedule::default());
@@ -231,6 +186,54 @@ fn read_world(fields: Map<String, Value>) -> Result<RunSchedule, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::written_times::scalars;
+
+    fn fault_of(table: &str) -> Result<TimedFault, String> {
+        toml::from_str::<WrittenFault>(&format!("at = '1s'\n{}", table.replace("; ", "\n")))
+            .map(|written| written.timed)
+            .map_err(|why| why.message().to_owned())
+    }
+
+    #[test]
+    fn exactly_the_times_of_a_fault_have_units() {
+        let tables = [
+            "kind = 'step'; target = 'focus'; by = '-2ms'",
+            "kind = 'slow'; target = 'focus'; turn = '2ms'; lasts = '3s'",
+            "kind = 'flap'; from = 0; to = 1; period = '2ms'; lasts = '3s'",
+            "kind = 'rot'; target = 'focus'; bits = 1; place.range = { at = 5, length = 6 }",
+            "kind = 'impair'; target = 'focus'; how.far-away = { latency = 5, throttle = 6 }",
+            "kind = 'faults'; node = 0; faults = [{ kind = 'lose-devices', target = 'focus', restart_after = '1s' }]",
+            "kind = 'stall'; node = 0; lasts = '5s'; rule = '5s'; moment = { skip = 1, delay = '2us', wait_max = '3s' }",
+            "kind = 'slow-threads'; node = 0; delay = '2ms'; lasts = '3s'",
+            "kind = 'operator'; node = 0; does = 'action'; name = '1s'; delay = '1s'",
+            "kind = 'triggers'; node = 0; lasts = '1s'; timeout = '2s'; times.delay = 5; \
+             steps = [{ does = 'add', delay = '1s' }]; limits = [{ kind = 'clog', from = 0, to = 1, lasts = '1s' }]",
+            "kind = 'one-message'; from = 0; to = 1; skip = 2; delay = '3ms'",
+            "kind = 'crash-in-turn'; node = 0; skip = 1; outputs = 2; severity = 'power'; downtime = '3ms'",
+            "kind = 'preemption'; target.node = 0; switch.hold = '1ms'; switch.is_after = true; switch.build = 1; \
+             switch.trigger = { start = 1, point = 2, depth = 3, pass = 4 }",
+            "kind = 'at-request'; target.node = 0; fault.held-reply = '9s'; \
+             place = { caller = 0, server = 1, stream = 2, request = 3, reply = 4 }",
+        ];
+        for table in tables {
+            let schedule = RunSchedule { faults: vec![fault_of(table).unwrap()], ..RunSchedule::default() };
+            let written = with_units(&schedule, with_unit);
+            let read: Value = toml::from_str(&table.replace("; ", "\n")).unwrap();
+            for (pointer, value) in scalars(&read, "/fault/0") {
+                assert_eq!(written.pointer(&pointer), Some(value), "{pointer} of {table}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_misspelt_time_and_a_unit_on_another_number_are_refused() {
+        for wrong in ["\"soon\"", "\"2m\"", "1.5", "true"] {
+            let why = fault_of(&format!("kind = 'pause'; target = 'focus'; sampled = true; lasts = {wrong}"));
+            assert!(why.unwrap_err().starts_with(&format!("`lasts` is {wrong}: write a time")), "{wrong}");
+        }
+        let why = fault_of("kind = 'wipe'; node = 0; lasts = '1s'; moment.skip = '1s'").unwrap_err();
+        assert!(why.contains("expected u64"), "{why}");
+    }
 
     #[test]
     fn times_keep_every_nanosecond() {

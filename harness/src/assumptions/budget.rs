@@ -3,11 +3,9 @@
 use super::LastingFault;
 use super::declared::{FaultAssumptions, leaves_one};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::RunFault;
-use seedfast_sim::deviation::Deviation;
+use seedfast_sim::__private::{FaultDescription, NodeOutage, RunFault};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Cut, Fault, Impairment, Target};
+use seedfast_sim::{Impairment, Target};
 
 /// Returns the memberships that may be in effect now or later, or at least those in which the given nodes weigh most.
 type PossibleMembers<'a> = &'a dyn Fn(PeerSet) -> Vec<PeerSet>;
@@ -52,37 +50,25 @@ pub struct FaultBudget {
 impl FaultClaims {
     /// Adds a fault, and collects the nodes that it takes out of service and its impairments.
     fn add(&mut self, fault: &RunFault, nodes: &mut PeerSet, lasting: &mut Vec<(NodeId, Impairment)>) {
+        if let Some(group) = fault.effect().filter(|effect| effect.is_group()) {
+            return group.parts().iter().for_each(|part| self.add(part, nodes, lasting));
+        }
+        let Some(outage) = FaultDescription::of(fault).outage else { return };
         // A scene that has a node in focus names it. Otherwise the world takes the first.
         let node = NodeId(if let Some(Target::Node(node)) = fault.target() { node } else { 0 });
         let claim = |set: &mut PeerSet| *set = set.with(node);
-        match fault {
-            RunFault::Strike(strike) if matches!(strike.effect, StrikeEffect::Wipe { .. }) => {
-                claim(&mut self.lost)
+        match outage {
+            // From now on, the scene counts it among the nodes that are down.
+            NodeOutage::Down => {}
+            NodeOutage::Crashing => claim(&mut self.crashing),
+            NodeOutage::Failing => claim(&mut self.failing),
+            NodeOutage::Damaged => claim(&mut self.broken),
+            NodeOutage::Wiped => claim(&mut self.lost),
+            NodeOutage::Impaired(how) => {
+                claim(&mut self.broken);
+                self.impaired.add(node, how);
+                lasting.push((node, how));
             }
-            RunFault::Strike(strike) if strike.effect.is_group() => {
-                return strike.effect.parts().iter().for_each(|part| self.add(part, nodes, lasting));
-            }
-            RunFault::Deviation { deviation: Deviation::Crash { .. }, .. } => claim(&mut self.crashing),
-            RunFault::Plain(fault) => match *fault {
-                Fault::Crash { cut: Cut::Now, .. }
-                | Fault::Impair { how: Impairment::Down, lasts: Some(_), .. } => {}
-                Fault::Crash { .. } => claim(&mut self.crashing),
-                Fault::FailSync { .. } | Fault::FailWrite { .. } | Fault::DiskFull { .. } => {
-                    claim(&mut self.failing)
-                }
-                Fault::Rot { .. }
-                | Fault::LoseWrite { .. }
-                | Fault::Misdirect { .. }
-                | Fault::Unreadable { .. }
-                | Fault::LoseDevices { .. } => claim(&mut self.broken),
-                Fault::Impair { how, lasts: None, .. } => {
-                    claim(&mut self.broken);
-                    self.impaired.add(node, how);
-                    lasting.push((node, how));
-                }
-                _ => return,
-            },
-            _ => return,
         }
         claim(nodes);
     }
@@ -98,7 +84,7 @@ impl ImpairedNodes {
             Impairment::Down | Impairment::CannotSend | Impairment::CannotReceive => {
                 self.cut_off = self.cut_off.with(node);
             }
-            _ => {}
+            Impairment::DevicesHang | Impairment::DevicesSlow(_) | Impairment::FarAway { .. } => {}
         }
     }
 }

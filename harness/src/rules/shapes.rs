@@ -3,6 +3,7 @@
 use super::{HostKind, RuleSurface};
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, MICRO, MILLI, SECOND, environment};
+use seedfast_sim::__private::EffectKind;
 use seedfast_sim::strike::{FileFault, ResetPoint, StrikeEffect};
 use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
 
@@ -13,8 +14,20 @@ const MOST_SKIPS: [u64; 4] = [0, 3, 7, 15];
 /// The number of connections among which a reset at once selects, which covers a usual pool.
 const CONNECTION_CHOICES: u64 = 16;
 
+/// Whether a rule can give a shape a duration.
+enum ShapeSpan {
+    Instant,
+    Lasting,
+}
+
+/// The nodes that can have a shape.
+enum ShapeHosts {
+    All,
+    Programs,
+}
+
 macro_rules! shapes {
-    ($($(#[$doc:meta])* $shape:ident $name:literal $family:ident $weight:literal,)*) => {
+    ($($(#[$doc:meta])* $shape:ident $name:literal $family:ident $weight:literal $span:ident $hosts:ident,)*) => {
         /// One kind of fault within a [`FaultFamily`].
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
@@ -33,75 +46,84 @@ macro_rules! shapes {
             pub(super) fn weight(self) -> usize {
                 match self { $(Self::$shape => $weight,)* }
             }
+
+            pub(super) fn has_duration(self) -> bool {
+                match self { $(Self::$shape => matches!(ShapeSpan::$span, ShapeSpan::Lasting),)* }
+            }
+
+            /// Whether only programs have it. The families were released without these shapes, and keep their meaning.
+            pub(super) fn is_of_programs(self) -> bool {
+                match self { $(Self::$shape => matches!(ShapeHosts::$hosts, ShapeHosts::Programs),)* }
+            }
         }
     };
 }
 
 shapes! {
     /// Messages are lost, duplicated, reordered or corrupted.
-    LossyNetwork "lossy_network" Messages 3,
+    LossyNetwork "lossy_network" Messages 3 Lasting All,
     /// Up to a third of the messages are late.
-    SlowNetwork "slow_network" Messages 1,
+    SlowNetwork "slow_network" Messages 1 Lasting All,
     /// The node reaches no other.
-    Isolation "isolation" Partitions 2,
+    Isolation "isolation" Partitions 2 Lasting All,
     /// The servers form two halves, and each client is in one of them.
-    Halves "halves" Partitions 2,
+    Halves "halves" Partitions 2 Lasting All,
     /// The node is in a minority of the servers that keeps its clients.
-    Minority "minority" Partitions 5,
+    Minority "minority" Partitions 5 Lasting All,
     /// Two halves are connected only through one server.
-    Bridge "bridge" Partitions 1,
+    Bridge "bridge" Partitions 1 Lasting All,
     /// Each server reaches a different majority.
-    Ring "ring" Partitions 1,
+    Ring "ring" Partitions 1 Lasting All,
     /// One direction of a link is cut.
-    OneWay "one_way" Partitions 2,
+    OneWay "one_way" Partitions 2 Lasting All,
     /// One direction of a link holds its messages back.
-    Clog "clog" Partitions 2,
+    Clog "clog" Partitions 2 Lasting All,
     /// The process is killed.
-    Kill "kill" Crashes 4,
+    Kill "kill" Crashes 4 Lasting All,
     /// The processes of all targets are killed at once.
-    KillAll "kill_all" Crashes 1,
+    KillAll "kill_all" Crashes 1 Lasting All,
     /// The process is killed at one of its next writes.
-    KillInWrite "kill_in_write" Crashes 5,
+    KillInWrite "kill_in_write" Crashes 5 Instant All,
     /// The program is asked to end.
-    Terminate "terminate" Crashes 1,
+    Terminate "terminate" Crashes 1 Instant All,
     /// The node loses its power.
-    PowerLoss "power_loss" PowerLosses 3,
+    PowerLoss "power_loss" PowerLosses 3 Lasting All,
     /// The node loses its power at one of its next writes.
-    PowerLossInWrite "power_loss_in_write" PowerLosses 2,
+    PowerLossInWrite "power_loss_in_write" PowerLosses 2 Instant All,
     /// All targets lose their power at once.
-    Blackout "blackout" PowerLosses 2,
+    Blackout "blackout" PowerLosses 2 Lasting All,
     /// The node is suspended.
-    Pause "pause" Pauses 3,
+    Pause "pause" Pauses 3 Lasting All,
     /// Each turn of the node takes up to 5 ms.
-    Slowdown "slowdown" Pauses 1,
+    Slowdown "slowdown" Pauses 1 Lasting All,
     /// The wall clock jumps by up to 100 s.
-    ClockStep "clock_step" Clocks 3,
+    ClockStep "clock_step" Clocks 3 Instant All,
     /// The clocks run up to 5 % faster or slower.
-    ClockDrift "clock_drift" Clocks 1,
+    ClockDrift "clock_drift" Clocks 1 Instant All,
     /// The disk is slow and stalls.
-    SlowDisk "slow_disk" SlowDisks 1,
+    SlowDisk "slow_disk" SlowDisks 1 Lasting All,
     /// The next write fails.
-    FailedWrite "failed_write" DiskErrors 1,
+    FailedWrite "failed_write" DiskErrors 1 Instant All,
     /// The next sync fails.
-    FailedSync "failed_sync" DiskErrors 1,
+    FailedSync "failed_sync" DiskErrors 1 Instant All,
     /// The disk is full.
-    FullDisk "full_disk" DiskErrors 2,
+    FullDisk "full_disk" DiskErrors 2 Lasting All,
     /// A stored bit flips.
-    Damage "damage" DiskDamage 2,
+    Damage "damage" DiskDamage 2 Instant All,
     /// A named file loses its end.
-    Truncation "truncation" DiskDamage 1,
+    Truncation "truncation" DiskDamage 1 Instant All,
     /// The next write never reaches the disk.
-    LostWrite "lost_write" DiskDamage 1,
+    LostWrite "lost_write" DiskDamage 1 Instant All,
     /// The next write goes to the wrong place.
-    MisdirectedWrite "misdirected_write" DiskDamage 1,
+    MisdirectedWrite "misdirected_write" DiskDamage 1 Instant All,
     /// One connection of a program is reset, while both ends keep running.
-    Reset "reset" Messages 0,
+    Reset "reset" Messages 0 Instant Programs,
     /// A connection is reset before a request arrives.
-    LostRequest "lost_request" Messages 0,
+    LostRequest "lost_request" Messages 0 Instant Programs,
     /// A connection is reset after a request has taken effect, and before its reply arrives.
-    LostReply "lost_reply" Messages 0,
+    LostReply "lost_reply" Messages 0 Instant Programs,
     /// Each child process of a program, and each thread but the main one, loses up to a second.
-    SlowThreads "slow_threads" Pauses 0,
+    SlowThreads "slow_threads" Pauses 0 Lasting Programs,
 }
 
 impl FaultShape {
@@ -120,22 +142,20 @@ impl FaultShape {
         matches!(self, Self::Reset | Self::LostRequest | Self::LostReply)
     }
 
-    /// Whether only programs have it. The families were released without these shapes, and keep their meaning.
-    pub(super) fn is_of_programs(self) -> bool {
-        self.is_reset() || self == Self::SlowThreads
-    }
-
-    pub(super) fn has_duration(self) -> bool {
-        !self.is_reset()
-            && !matches!(self.family(), FaultFamily::Clocks | FaultFamily::DiskDamage)
-            && !matches!(
-                self,
-                Self::KillInWrite
-                    | Self::Terminate
-                    | Self::PowerLossInWrite
-                    | Self::FailedWrite
-                    | Self::FailedSync
-            )
+    /// Whether it can draw such an effect. A new effect thus does not compile until it has its shape, or is said to have none.
+    fn may_draw(self, effect: &StrikeEffect) -> bool {
+        match EffectKind::from(effect) {
+            EffectKind::Faults | EffectKind::Mixed => true,
+            EffectKind::Split | EffectKind::Ring => self.family() == FaultFamily::Partitions,
+            EffectKind::Kill => self.family() == FaultFamily::Crashes,
+            EffectKind::Reset => self.is_reset(),
+            EffectKind::SlowThreads => self == Self::SlowThreads,
+            // Triggers and the kinds of seeds draw these.
+            EffectKind::Hold | EffectKind::Stall | EffectKind::Late | EffectKind::Triggers => false,
+            // A rule, an operator or a test states these.
+            EffectKind::File | EffectKind::Quiet | EffectKind::Wipe => false,
+            EffectKind::Action | EffectKind::Operator | EffectKind::Directed => false,
+        }
     }
 
     /// Whether it ends or suspends only its node, at once and for a given time, if its family does such a thing.
@@ -165,6 +185,26 @@ pub(super) struct StrikeSite<'a> {
     pub(super) is_timed: bool,
 }
 
+/// When the crash of a shape falls.
+enum CrashMoment {
+    Any,
+    /// Mostly at once, so that several nodes crash together.
+    Together,
+    InWrite,
+}
+
+/// The shapes that cut links.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PartitionForm {
+    Isolation,
+    Halves,
+    Minority,
+    Bridge,
+    Ring,
+    OneWay,
+    Clog,
+}
+
 fn one(fault: Fault) -> StrikeEffect {
     StrikeEffect::Faults(vec![fault])
 }
@@ -178,6 +218,11 @@ pub(super) fn shuffle<T>(items: &mut [T], draw: &mut Draw) {
 impl StrikeSite<'_> {
     /// Draws the effect, unless the cluster is too small for it.
     pub(super) fn effect(&self, shape: FaultShape, draw: &mut Draw) -> Option<StrikeEffect> {
+        self.draw(shape, draw)
+            .inspect(|effect| debug_assert!(shape.may_draw(effect), "{shape:?} drew {effect:?}"))
+    }
+
+    fn draw(&self, shape: FaultShape, draw: &mut Draw) -> Option<StrikeEffect> {
         let target = Target::Node(self.node);
         let lasts = self.lasts;
         let device = 0;
@@ -218,21 +263,38 @@ impl StrikeSite<'_> {
             FaultShape::SlowThreads => {
                 return Some(StrikeEffect::SlowThreads { delay: draw.one_of(&THREAD_DELAYS) * MILLI, lasts });
             }
-            _ if shape.is_reset() => return Some(self.reset(shape, draw)),
+            FaultShape::Reset => return Some(self.reset(None, draw)),
+            FaultShape::LostRequest => return Some(self.reset(Some(ResetPoint::Request), draw)),
+            FaultShape::LostReply => return Some(self.reset(Some(ResetPoint::Reply), draw)),
             FaultShape::LostWrite => Fault::LoseWrite { target, device },
             FaultShape::MisdirectedWrite => Fault::Misdirect { target, device },
-            _ if shape.family() == FaultFamily::Partitions => return self.partition(shape, draw),
-            _ => return Some(self.crash(shape, draw)),
+            FaultShape::Isolation => return self.partition(PartitionForm::Isolation, draw),
+            FaultShape::Halves => return self.partition(PartitionForm::Halves, draw),
+            FaultShape::Minority => return self.partition(PartitionForm::Minority, draw),
+            FaultShape::Bridge => return self.partition(PartitionForm::Bridge, draw),
+            FaultShape::Ring => return self.partition(PartitionForm::Ring, draw),
+            FaultShape::OneWay => return self.partition(PartitionForm::OneWay, draw),
+            FaultShape::Clog => return self.partition(PartitionForm::Clog, draw),
+            FaultShape::Kill | FaultShape::Terminate | FaultShape::PowerLoss => {
+                return Some(self.crash(shape, CrashMoment::Any, draw));
+            }
+            FaultShape::KillAll | FaultShape::Blackout => {
+                return Some(self.crash(shape, CrashMoment::Together, draw));
+            }
+            FaultShape::KillInWrite | FaultShape::PowerLossInWrite => {
+                return Some(self.crash(shape, CrashMoment::InWrite, draw));
+            }
         }))
     }
 
-    fn reset(&self, shape: FaultShape, draw: &mut Draw) -> StrikeEffect {
-        let point = match shape {
-            FaultShape::LostRequest => ResetPoint::Request,
-            FaultShape::LostReply => ResetPoint::Reply,
-            _ if self.is_timed => ResetPoint::Now,
+    fn reset(&self, point: Option<ResetPoint>, draw: &mut Draw) -> StrikeEffect {
+        let point = match point {
+            Some(point) => point,
+            None if self.is_timed => ResetPoint::Now,
             // At a drawn time nearly every connection is idle, and most drivers replace such a one unnoticed.
-            _ => draw.one_of(&[ResetPoint::Now, ResetPoint::Request, ResetPoint::Reply, ResetPoint::Reply]),
+            None => {
+                draw.one_of(&[ResetPoint::Now, ResetPoint::Request, ResetPoint::Reply, ResetPoint::Reply])
+            }
         };
         let most = match point {
             ResetPoint::Now => CONNECTION_CHOICES - 1,
@@ -251,7 +313,7 @@ impl StrikeSite<'_> {
         StrikeEffect::Faults(links.iter().map(degrade).collect())
     }
 
-    fn crash(&self, shape: FaultShape, draw: &mut Draw) -> StrikeEffect {
+    fn crash(&self, shape: FaultShape, moment: CrashMoment, draw: &mut Draw) -> StrikeEffect {
         let target = Target::Node(self.node);
         if let Some(fault) =
             self.surface.kernel_faults.as_ref().and_then(|fault_of| fault_of(shape, target, draw))
@@ -259,13 +321,13 @@ impl StrikeSite<'_> {
             return StrikeEffect::group(vec![fault]);
         }
         let loss = if shape.family() == FaultFamily::Crashes { Loss::Process } else { Loss::Power };
-        let cut = match shape {
-            FaultShape::KillInWrite | FaultShape::PowerLossInWrite => {
-                draw.one_of(&[Cut::AfterWrite, Cut::Drawn])
+        let cut = match moment {
+            CrashMoment::InWrite => draw.one_of(&[Cut::AfterWrite, Cut::Drawn]),
+            CrashMoment::Any | CrashMoment::Together if self.is_exact => Cut::Now,
+            CrashMoment::Together if draw.percent(70) => Cut::Now,
+            CrashMoment::Any | CrashMoment::Together => {
+                draw.one_of(&[Cut::Now, Cut::Now, Cut::Now, Cut::Drawn, Cut::Drawn, Cut::AfterOutput(1)])
             }
-            _ if self.is_exact => Cut::Now,
-            FaultShape::KillAll | FaultShape::Blackout if draw.percent(70) => Cut::Now,
-            _ => draw.one_of(&[Cut::Now, Cut::Now, Cut::Now, Cut::Drawn, Cut::Drawn, Cut::AfterOutput(1)]),
         };
         // Nothing happens while the only server is down.
         let is_brief = !self.is_exact && self.surface.servers(None).len() == 1 && draw.percent(70);
@@ -278,7 +340,7 @@ impl StrikeSite<'_> {
         }
     }
 
-    fn partition(&self, shape: FaultShape, draw: &mut Draw) -> Option<StrikeEffect> {
+    fn partition(&self, form: PartitionForm, draw: &mut Draw) -> Option<StrikeEffect> {
         let &StrikeSite { surface, node, lasts, .. } = self;
         let others = surface.nodes(&|other, host| other != node && host.kind != HostKind::Idle);
         if others.is_empty() {
@@ -288,27 +350,27 @@ impl StrikeSite<'_> {
         shuffle(&mut order, draw);
         order.insert(0, node);
         let count = order.len();
-        Some(match shape {
-            FaultShape::OneWay | FaultShape::Clog => {
+        Some(match form {
+            PartitionForm::OneWay | PartitionForm::Clog => {
                 let other = if count > 1 && draw.percent(50) { order[1] } else { draw.one_of(&others) };
                 let (from, to) = if draw.percent(50) { (node, other) } else { (other, node) };
-                one(if shape == FaultShape::Clog {
+                one(if form == PartitionForm::Clog {
                     Fault::Clog { from, to, lasts }
                 } else {
                     Fault::Sever { from, to, lasts }
                 })
             }
-            FaultShape::Isolation => {
+            PartitionForm::Isolation => {
                 one(Fault::Isolate { target: Target::Node(node), clients_too: true, lasts })
             }
             // A single server can only lose some of its clients.
             _ if count == 1 => self.groups(&order, &[draw.one_of(&others)], 50, draw),
-            FaultShape::Ring if count > 3 => StrikeEffect::Ring { order, lasts },
-            FaultShape::Ring | FaultShape::Bridge if count > 2 => StrikeEffect::Split {
+            PartitionForm::Ring if count > 3 => StrikeEffect::Ring { order, lasts },
+            PartitionForm::Ring | PartitionForm::Bridge if count > 2 => StrikeEffect::Split {
                 sides: [order[..count / 2].to_vec(), order[count / 2 + 1..].to_vec()],
                 lasts,
             },
-            FaultShape::Minority => {
+            PartitionForm::Minority => {
                 let (near, far) = order.split_at(draw.between(1, ((count - 1) / 2).max(1) as u64) as usize);
                 if surface.kernel_faults.is_some() && draw.percent(60) {
                     // Other servers may be the monitors that have to notice the loss, or the proxies of the clients.
@@ -322,7 +384,9 @@ impl StrikeSite<'_> {
                     self.groups(near, far, 100, draw)
                 }
             }
-            _ => self.groups(&order[..count / 2], &order[count / 2..], 50, draw),
+            PartitionForm::Halves | PartitionForm::Ring | PartitionForm::Bridge => {
+                self.groups(&order[..count / 2], &order[count / 2..], 50, draw)
+            }
         })
     }
 

@@ -7,7 +7,7 @@ use crate::definition::NodeGroup;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::assumptions::{LastingFault, NodeLimit};
-use seedfast_sim::__private::{OperatorVerb, RunSchedule};
+use seedfast_sim::__private::{FaultDescription, NodeOutage, OperatorVerb, RunSchedule};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{Fault, Impairment, Target};
 use seedfast_typed::{TypedProcess, TypedService};
@@ -102,11 +102,13 @@ impl ProtocolPlanner<'_> {
     pub(super) fn stranded_nodes(&self, schedule: &RunSchedule) -> PeerSet {
         let strikes = schedule.faults.iter().filter_map(|timed| timed.fault.strike());
         let lost = strikes.filter_map(|strike| match &strike.effect {
-            StrikeEffect::Wipe { .. } if self.is_operated() => Some(strike.node),
             StrikeEffect::Operator(step) if step.does == OperatorVerb::SwitchOff => {
                 step.nodes.first().copied()
             }
-            _ => None,
+            effect => {
+                let is_wiped = FaultDescription::of_effect(effect).outage == Some(NodeOutage::Wiped);
+                (is_wiped && self.is_operated()).then_some(strike.node)
+            }
         });
         let lost: PeerSet = lost.filter(|node| *node < schedule.nodes).map(NodeId).collect();
         if self.simulation.assumptions.lasting.is_none() {

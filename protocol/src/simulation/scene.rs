@@ -17,7 +17,8 @@ use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, PeerSe
 use seedfast_campaign::__private::add_note;
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
 use seedfast_sim::__private::{
-    FailureRecord, NodeTraffic, OperatorWork, ProcessHost, RunFault, StormThreshold,
+    FailureRecord, FaultDescription, FaultExecutor, NodeTraffic, OperatorWork, ProcessHost, RunFault,
+    SceneStrike, StormThreshold,
 };
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -280,11 +281,12 @@ impl Scene for ProtocolScene {
 
     fn struck(&mut self, _: Instant, strike: &PlannedStrike) {
         self.observer.strikes.struck(strike);
-        if let StrikeEffect::Directed(step) = &strike.effect
-            && let Some(Violation { invariant, what }) = step.violation()
-        {
-            // The world ends the run, and this adds the states to its report.
-            _ = self.fail(Some(FailureRecord::new(&invariant, what)));
+        match FaultDescription::of_effect(&strike.effect).executor {
+            FaultExecutor::Scene(SceneStrike::FailTest(Violation { invariant, what })) => {
+                // The world ends the run, and this adds the states to its report.
+                _ = self.fail(Some(FailureRecord::new(&invariant, what)));
+            }
+            FaultExecutor::World | FaultExecutor::Kernel(_) => {}
         }
     }
 

@@ -3,13 +3,16 @@
 //! | file | contents |
 //! |---|---|
 //! | `fault.rs`, `program.rs` | the faults, and those among them that only programs have |
+//! | `description.rs`, `fields.rs` | what each fault states about itself, and what follows from that |
 //! | `numbers.rs` | the engine's settings and the user's parameters |
 //! | `slots.rs` | the numbers by which a trace refers to the faults |
 //! | `table.rs` | a fault as the table that bundles and scripts show |
 //!
 //! All of this can grow. The released [`Plan`](crate::Plan) cannot, and `compat/plan.rs` converts between the two.
 
+pub(crate) mod description;
 mod fault;
+pub(crate) mod fields;
 mod numbers;
 mod program;
 mod slots;

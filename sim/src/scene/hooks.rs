@@ -15,5 +15,10 @@ fn the_trait_scene_gains_no_method() {
     let (_, rest) = include_str!("../scene.rs").split_once("\npub trait Scene {").unwrap();
     let (body, _) = rest.split_once("\n}").unwrap();
     let methods = body.lines().filter(|line| line.starts_with("    fn ")).count();
-    assert_eq!(methods, 49, "a release pins each method of `Scene`: add hooks to `SceneHooks` in {}", file!());
+    assert_eq!(
+        methods,
+        49,
+        "a release pins each method of `Scene`: add hooks to `SceneHooks` in {}",
+        file!()
+    );
 }

@@ -56,7 +56,7 @@ impl DirectedStep {
         }
     }
 
-    pub(super) fn each_endpoint(&mut self, visit: &mut dyn FnMut(&mut u8)) {
+    pub(crate) fn each_endpoint(&mut self, visit: &mut dyn FnMut(&mut u8)) {
         match self {
             Self::Cut { sides, .. } => sides.iter_mut().flatten().for_each(visit),
             Self::Hold { from, .. } | Self::Release { from, .. } => visit(from),

@@ -11,6 +11,7 @@ pub(crate) mod triggers;
 pub use action::OperatorAction;
 
 use crate::plan::RunFault;
+use crate::plan::fields::EffectField;
 use crate::schedule::{Fault, Nanos};
 use directed::DirectedStep;
 use operator::OperatorStep;
@@ -64,8 +65,8 @@ pub struct StrikeMoment {
 }
 
 /// What a strike does. An effect that the world does not execute is sent to the process of the node.
-// Give a new variant named fields, other than those of `PlannedStrike`: bundles show both in one table. A field that is
-// called `lasts` or `delay`, or ends in `_min` or `_max`, is shown with a unit of time.
+// Give a new variant named fields, other than those of `PlannedStrike`: bundles show both in one table.
+// ARCHITECTURE.md names the other files that it needs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
@@ -250,28 +251,7 @@ impl StrikeEffect {
 
     /// Returns all of its durations, including the times until a restart.
     pub fn durations_mut(&mut self) -> Vec<&mut Nanos> {
-        fn of(fault: &mut Fault) -> Option<&mut Nanos> {
-            if fault.lasts().is_some() { fault.lasts_mut() } else { fault.restart_after_mut() }
-        }
-        match self {
-            Self::Faults(faults) => faults.iter_mut().filter_map(of).collect(),
-            Self::Mixed(parts) => parts.iter_mut().filter_map(RunFault::plain_mut).filter_map(of).collect(),
-            Self::Split { lasts, .. }
-            | Self::Ring { lasts, .. }
-            | Self::Hold { lasts, .. }
-            | Self::Stall { lasts, .. }
-            | Self::Late { lasts, .. }
-            | Self::Quiet { lasts }
-            | Self::Wipe { lasts }
-            | Self::SlowThreads { lasts, .. }
-            | Self::Kill { lasts } => {
-                vec![lasts]
-            }
-            Self::Action { lasts, .. } => lasts.iter_mut().collect(),
-            Self::Operator(step) => step.delay.iter_mut().collect(),
-            Self::Triggers(rule) => vec![&mut rule.lasts],
-            Self::File { .. } | Self::Reset { .. } | Self::Directed(_) => Vec::new(),
-        }
+        self.fields().into_iter().filter_map(EffectField::duration).collect()
     }
 }
 
@@ -316,30 +296,6 @@ impl PlannedStrike {
 
     pub(crate) fn each_endpoint(&mut self, visit: &mut dyn FnMut(&mut u8)) {
         visit(&mut self.node);
-        match &mut self.effect {
-            StrikeEffect::Faults(faults) => {
-                faults.iter_mut().for_each(|fault| fault.each_endpoint(&mut *visit))
-            }
-            StrikeEffect::Split { sides, .. } | StrikeEffect::Hold { sides, .. } => {
-                sides.iter_mut().flatten().for_each(visit)
-            }
-            StrikeEffect::Directed(step) => step.each_endpoint(visit),
-            StrikeEffect::Mixed(parts) => parts.iter_mut().for_each(|part| part.each_endpoint(visit)),
-            StrikeEffect::Triggers(rule) => {
-                rule.steps.iter_mut().flat_map(|step| &mut step.nodes).for_each(&mut *visit);
-                rule.limits.iter_mut().for_each(|limit| limit.each_plain_endpoint(visit))
-            }
-            StrikeEffect::Operator(step) => step.nodes.iter_mut().for_each(visit),
-            StrikeEffect::Ring { order, .. } => order.iter_mut().for_each(visit),
-            StrikeEffect::Quiet { .. }
-            | StrikeEffect::Wipe { .. }
-            | StrikeEffect::Action { .. }
-            | StrikeEffect::Kill { .. }
-            | StrikeEffect::File { .. }
-            | StrikeEffect::Reset { .. }
-            | StrikeEffect::SlowThreads { .. }
-            | StrikeEffect::Stall { .. }
-            | StrikeEffect::Late { .. } => {}
-        }
+        self.effect.fields().into_iter().for_each(|field| field.each_endpoint(visit));
     }
 }

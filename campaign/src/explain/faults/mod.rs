@@ -16,15 +16,15 @@ use crate::base::duration::approximate;
 use crate::run::events;
 use delivery::FaultDelivery;
 use seedfast_sim::__private::{
-    AT_DEADLINE, BTreeMap, DirectedStep, KernelNotice, KillCause, ProgramFault, RequestFault, RunFault,
-    RunSchedule, TimedFault, fired_strikes, is_overdue_record, with_reasons,
+    AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, FaultDescription, KernelNotice, KillCause,
+    ProgramFault, RequestFault, RunFault, RunSchedule, TimedFault, fired_strikes, is_overdue_record,
+    with_reasons,
 };
-use seedfast_sim::deviation::Deviation;
 use seedfast_sim::explanation::{ActionKind, Explanation};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::strike::{FileFault, StrikeEffect};
+use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
-use seedfast_sim::{Fault, Loss, Nanos, Scenario};
+use seedfast_sim::{Fault, Nanos, Scenario};
 use std::collections::HashMap;
 
 /// How a fault acts.
@@ -84,65 +84,29 @@ impl InjectedFault {
     }
 }
 
-/// The event of a node with which an armed fault strikes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum AwaitedEvent {
-    Down,
-    DiskError,
-    FailedFileSync,
-    FileDamage,
-    Kill,
-    PowerLossInCall,
-    Reset,
-    Stall,
-}
-
-impl AwaitedEvent {
-    fn by(fault: &RunFault) -> Option<Self> {
-        Some(match fault {
-            RunFault::Plain(Fault::Crash { .. } | Fault::LoseDevices { .. })
-            | RunFault::Deviation { deviation: Deviation::Crash { .. }, .. } => Self::Down,
-            RunFault::Plain(Fault::FailSync { .. } | Fault::FailWrite { .. }) => Self::DiskError,
-            RunFault::Program(_, ProgramFault::CrashInWrite(crash)) if crash.loss == Loss::Power => {
-                Self::PowerLossInCall
-            }
-            RunFault::Program(_, ProgramFault::CrashInWrite(_)) => Self::Kill,
-            RunFault::Strike(strike) => match strike.effect {
-                // It affects only a program that runs.
-                StrikeEffect::Kill { .. } => Self::Kill,
-                StrikeEffect::File { fault: FileFault::FailedSync(_), .. } => Self::FailedFileSync,
-                StrikeEffect::File { .. } => Self::FileDamage,
-                StrikeEffect::Reset { .. } => Self::Reset,
-                StrikeEffect::SlowThreads { .. } => Self::Stall,
-                _ => return None,
-            },
-            _ => return None,
-        })
-    }
-
-    fn of(event: &Event<'_>) -> Option<Self> {
-        match event.what {
-            // A node that is down already can still lose its caches.
-            EventKind::Down { .. } | EventKind::Image { .. } => Some(Self::Down),
-            EventKind::Turn { reason: TurnCause::Completed { result, .. }, .. } => {
-                ["device failed", "unknown"].contains(&result).then_some(Self::DiskError)
-            }
-            EventKind::Observe { bytes, .. } => match KernelNotice::of_bytes(bytes)? {
-                KernelNotice::Killed(KillCause::SIGKILL) => Some(Self::Kill),
-                KernelNotice::Killed(KillCause::PowerLoss) => Some(Self::PowerLossInCall),
-                KernelNotice::SyncRejected(_) => Some(Self::FailedFileSync),
-                KernelNotice::FileDamaged(_) => Some(Self::FileDamage),
-                KernelNotice::ConnectionReset(_) => Some(Self::Reset),
-                KernelNotice::ThreadsSlowed => Some(Self::Stall),
-                _ => None,
-            },
-            _ => None,
+/// Returns what an event is to the faults that await one.
+fn as_awaited(event: &Event<'_>) -> Option<AwaitedEvent> {
+    match event.what {
+        // A node that is down already can still lose its caches.
+        EventKind::Down { .. } | EventKind::Image { .. } => Some(AwaitedEvent::Down),
+        EventKind::Turn { reason: TurnCause::Completed { result, .. }, .. } => {
+            ["device failed", "unknown"].contains(&result).then_some(AwaitedEvent::DiskError)
         }
+        EventKind::Observe { bytes, .. } => match KernelNotice::of_bytes(bytes)? {
+            KernelNotice::Killed(KillCause::SIGKILL) => Some(AwaitedEvent::Kill),
+            KernelNotice::Killed(KillCause::PowerLoss) => Some(AwaitedEvent::PowerLossInCall),
+            KernelNotice::SyncRejected(_) => Some(AwaitedEvent::FailedFileSync),
+            KernelNotice::FileDamaged(_) => Some(AwaitedEvent::FileDamage),
+            KernelNotice::ConnectionReset(_) => Some(AwaitedEvent::Reset),
+            KernelNotice::ThreadsSlowed => Some(AwaitedEvent::Stall),
+            _ => None,
+        },
+        _ => None,
     }
 }
 
 fn course_of(fault: &RunFault) -> FaultCourse {
-    match (fault, AwaitedEvent::by(fault)) {
+    match (fault, FaultDescription::of(fault).awaits) {
         (_, Some(AwaitedEvent::Down | AwaitedEvent::Kill | AwaitedEvent::PowerLossInCall)) => {
             FaultCourse::Crash
         }
@@ -183,13 +147,13 @@ fn begun(
         RunFault::Program(_, ProgramFault::LastCrashPoint) => return None,
         RunFault::Plain(fault) => fault.lasts(),
         RunFault::Strike(strike) => strike.lasts(),
-        _ => None,
+        RunFault::Deviation { .. } | RunFault::Program(..) => None,
     };
     let is_endless =
         matches!(course, FaultCourse::Partition | FaultCourse::Impairment) || is_directed_cut(&what);
     let at = event.at.as_nanos();
     let end = at.saturating_add(lasts.unwrap_or(if is_endless { Nanos::MAX } else { 0 }));
-    let has_effect = AwaitedEvent::by(&what).is_none();
+    let has_effect = FaultDescription::of(&what).awaits.is_none();
     Some(InjectedFault {
         index,
         number: Some(number),
@@ -307,7 +271,7 @@ pub(crate) fn injected(
                     }
                 }
             }
-            if let Some(awaited) = next.target.zip(AwaitedEvent::by(&next.what)) {
+            if let Some(awaited) = next.target.zip(FaultDescription::of(&next.what).awaits) {
                 armed.insert(awaited, all.len());
             }
             if let Some(node) = next.target {
@@ -326,7 +290,7 @@ pub(crate) fn injected(
         if let Some(KernelNotice::RequestFault(ordinal)) = notice {
             all.extend(at_request(ordinal, &event, turn, schedule, wording));
         }
-        if let Some(awaited) = AwaitedEvent::of(&event)
+        if let Some(awaited) = as_awaited(&event)
             && let Some(index) = armed.remove(&(node, awaited))
         {
             let fault = &mut all[index];

@@ -3,9 +3,9 @@
 use super::network::ArmedReset;
 use super::{Kernel, ProgramRole};
 use seedfast_boundary::NodeId;
-use seedfast_sim::__private::KillCause;
+use seedfast_sim::__private::{FaultDescription, FaultExecutor, KernelStrike, KillCause};
 use seedfast_sim::Loss;
-use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
+use seedfast_sim::strike::{FileFault, PlannedStrike};
 
 /// The interval in which a program that is kept down checks whether the faults have ended, in nanoseconds.
 const HOLD_POLL: u64 = 20_000_000;
@@ -24,16 +24,21 @@ pub fn names_file(pattern: &str, path: &str) -> bool {
 impl Kernel {
     pub(super) fn strike(&mut self, strike: PlannedStrike) {
         let board = &self.progress.strikes;
-        match strike.effect {
-            StrikeEffect::Kill { lasts } if self.supervisor.is_running => {
+        // The scene has passed an action to this kernel already, and its command only causes a turn.
+        let FaultExecutor::Kernel(effect) = FaultDescription::of_effect(&strike.effect).executor else {
+            return;
+        };
+        match effect {
+            KernelStrike::Kill { lasts } if self.supervisor.is_running => {
                 board.held_down.borrow_mut().insert(strike.node, self.caller.now() + lasts);
                 board.uncounted.borrow_mut().push(strike.rule);
                 self.inject_kill();
             }
+            KernelStrike::Kill { .. } => {}
             // A node that was paused until the heal receives these too late.
-            StrikeEffect::Reset { .. } | StrikeEffect::SlowThreads { .. }
+            KernelStrike::Reset { .. } | KernelStrike::SlowThreads { .. }
                 if self.progress.recovery.is_healed.get() => {}
-            StrikeEffect::Reset { point, skip, only_accepted } => {
+            KernelStrike::Reset { point, skip, only_accepted } => {
                 // Nothing lies between the parts of a server. But a server that a test starts stands for a remote one.
                 let includes_loopback = self.setup.role == ProgramRole::Client;
                 self.sockets().arm_reset(ArmedReset {
@@ -44,17 +49,16 @@ impl Kernel {
                     includes_loopback,
                 });
             }
-            StrikeEffect::SlowThreads { delay, lasts } => self.slow_down_threads(strike.rule, delay, lasts),
-            StrikeEffect::File { path, fault: FileFault::FailedSync(skip) } => {
+            KernelStrike::SlowThreads { delay, lasts } => self.slow_down_threads(strike.rule, delay, lasts),
+            KernelStrike::File { path, fault: FileFault::FailedSync(skip) } => {
                 board.failing_syncs.borrow_mut().entry((strike.node, path)).or_insert((strike.rule, skip));
             }
-            StrikeEffect::File { path, fault } => {
+            KernelStrike::File { path, fault } => {
                 let damage = self.with_files(|call| call.damage_file(&path, fault, strike.rule));
                 if damage.is_some() {
                     self.note_damage();
                 }
             }
-            _ => {}
         }
     }
 

@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::cluster::judges::remedies::{DISK_ERRORS, POWER_LOSSES};
 use crate::job::messages::JobRequest;
 use seedfast_campaign::__private::{extra_run, is_same_kind};
-use seedfast_sim::__private::{ProgramFault, RunFault, RunPlan};
+use seedfast_sim::__private::{FaultDescription, NodeOutage, ProgramFault, RunFault, RunPlan};
 use seedfast_sim::deviation::CrashSeverity;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::strike::{FileFault, StrikeEffect};
@@ -20,6 +20,7 @@ fn is_disk_error(fault: &RunFault) -> bool {
         ) => true,
         RunFault::Strike(strike) => {
             matches!(strike.effect, StrikeEffect::File { fault: FileFault::FailedSync(_), .. })
+                || FaultDescription::of(fault).outage == Some(NodeOutage::Failing)
                 || strike.effect.parts().iter().any(is_disk_error)
         }
         _ => false,

@@ -7,7 +7,7 @@ use super::keys::keys_of;
 use super::values::{ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::plan::nanos;
-use seedfast_campaign::__private::{FaultWording, is_time_field};
+use seedfast_campaign::__private::{FaultWording, without_units};
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_sim::__private::{
     CommandReceiver, PlanKey, PlanNumbers, RunFault, RunPlan, RunSchedule, TimedFault, is_effect_name,
@@ -23,11 +23,16 @@ const STEP: &str = "step ";
 /// The beginning of a time that counts from the start of the run, and not from that of the faults.
 const BOOT: &str = "boot+";
 const HOST_FIELDS: [&str; 6] = ["node", "from", "to", "groups", "sides", "order"];
-/// The times that need a unit. The further ones of bundles may also be nanoseconds.
-const TIME_FIELDS: [&str; 6] = ["lasts", "restart_after", "turn", "period", "delay", "by"];
+/// The fields that scripts were released with, which need a unit. Any other time may have one, or be nanoseconds.
+const FIELDS_WITH_UNIT: [&str; 6] = ["lasts", "restart_after", "turn", "period", "delay", "by"];
 
-fn is_time(field: &str) -> bool {
-    TIME_FIELDS.contains(&field) || ["_min", "_max", "_offset"].iter().any(|end| field.ends_with(end))
+fn needs_unit(field: &str) -> bool {
+    FIELDS_WITH_UNIT.contains(&field) || ["_min", "_max", "_offset"].iter().any(|end| field.ends_with(end))
+}
+
+fn parse_time(text: &str) -> Option<serde_json::Number> {
+    let time = nanos(humantime::parse_duration(text.trim_start_matches('-')).ok()?) as i64;
+    Some(if text.starts_with('-') { -time } else { time }.into())
 }
 
 #[derive(Clone, Copy)]
@@ -159,6 +164,8 @@ pub(super) fn add(mut cluster: Cluster, table: TomlEntry<'_>) -> ParseResult<Clu
             key => {
                 let mut all = json!(script.surroundings);
                 all[key] = stored(entry, &hosts)?;
+                let all = without_units(&all, RunSchedule::each_time, parse_time)
+                    .map_err(|why| entry.mistake(why))?;
                 script.surroundings =
                     serde_json::from_value(all).map_err(|why| entry.mistake(format!("`{key}`: {why}")))?;
             }
@@ -188,14 +195,9 @@ fn stored(entry: TomlEntry<'_>, hosts: &[String]) -> ParseResult<Value> {
             let node = hosts.iter().position(|host| *host == name);
             node.ok_or_else(|| entry.mistake(format!("there is no host `{name}`; {}", advice())))?.into()
         }
-        _ if is_time(entry.key)
-            || (entry.value.is_str() && is_time_field(entry.key) && entry.key != "at") =>
-        {
-            let text = entry.word()?;
-            let time = humantime::parse_duration(text.trim_start_matches('-'));
-            let time = nanos(time.map_err(|_| entry.needs("a time with its unit, such as \"1.5s\""))?) as i64;
-            (if text.starts_with('-') { -time } else { time }).into()
-        }
+        _ if needs_unit(entry.key) => parse_time(&entry.word()?)
+            .ok_or_else(|| entry.needs("a time with its unit, such as \"1.5s\""))?
+            .into(),
         DeValue::Integer(number) => {
             let number = i128::from_str_radix(number.as_str(), number.radix()).ok();
             number
@@ -219,8 +221,9 @@ fn read_fault(step: TomlEntry<'_>, hosts: &[String]) -> ParseResult<RunFault> {
             fields.remove("target").ok_or_else(|| step.mistake("this step needs its host in `on`"))?;
         fields.insert("node".to_owned(), target["node"].clone());
     }
-    serde_json::from_value(fields.into())
-        .map_err(|why| step.mistake(format!("this step is not valid: {why}")))
+    let fields =
+        without_units(&fields.into(), RunFault::each_time, parse_time).map_err(|why| step.mistake(why))?;
+    serde_json::from_value(fields).map_err(|why| step.mistake(format!("this step is not valid: {why}")))
 }
 
 fn fields_of(table: Value) -> Map<String, Value> {
@@ -274,7 +277,7 @@ fn written(field: &str, value: &Value, hosts: &[String]) -> String {
             format!("{{ {} }}", Vec::from_iter(fields).join(", "))
         }
         (_, Some(node)) if HOST_FIELDS.contains(&field) => json!(hosts.get(node as usize)).to_string(),
-        (_, Some(time)) if is_time(field) => json!(exact_time(time)).to_string(),
+        (_, Some(time)) if needs_unit(field) => json!(exact_time(time)).to_string(),
         _ => value.to_string(),
     }
 }

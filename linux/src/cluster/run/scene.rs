@@ -26,7 +26,7 @@ use seedfast_boundary::{
 };
 use seedfast_harness::judges::LogJudge;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{FailureRecord, RunPlan, SceneHooks};
+use seedfast_sim::__private::{FailureRecord, FaultDescription, FaultExecutor, RunPlan, SceneHooks};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -321,16 +321,15 @@ impl Scene for ProgramScene {
         if let StrikeEffect::Action { action, lasts } = &strike.effect {
             self.kernel(NodeId(strike.node)).borrow_mut().accept_action(action, *lasts);
         }
-        match strike.effect {
-            StrikeEffect::Quiet { .. } => {
-                self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_strikes())
-            }
+        if let StrikeEffect::Quiet { .. } = strike.effect {
+            return self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_strikes());
+        }
+        match FaultDescription::of_effect(&strike.effect).executor {
+            FaultExecutor::World => self.steering.tracker.struck(strike),
             // It counts only once the kernel has found its file, program, connection or thread.
-            StrikeEffect::File { .. }
-            | StrikeEffect::Kill { .. }
-            | StrikeEffect::Reset { .. }
-            | StrikeEffect::SlowThreads { .. } => {}
-            _ => self.steering.tracker.struck(strike),
+            FaultExecutor::Kernel(_) => {}
+            // Only a protocol has these.
+            FaultExecutor::Scene(_) => {}
         }
     }
 

@@ -1,0 +1,243 @@
+//! Each fault describes itself here. Bounds, limits, shrinking, bundles and reports read that, and name no effect.
+//!
+//! No match in this file has a wildcard, so a new fault does not compile until it is described.
+
+use super::fields::EffectField;
+use super::{ProgramFault, RunFault};
+use crate::deviation::Deviation;
+use crate::scene::Violation;
+use crate::schedule::{Cut, Fault, Impairment, Loss, Nanos};
+use crate::strike::{FileFault, ResetPoint, StrikeEffect};
+
+/// What a fault does to its node, and what executes it.
+pub struct FaultDescription {
+    /// What executes it.
+    pub executor: FaultExecutor,
+    /// How it takes its node out of service, which the limits of a protocol count.
+    pub outage: Option<NodeOutage>,
+    /// The event without which a report calls it armed without effect.
+    pub awaits: Option<AwaitedEvent>,
+}
+
+/// What executes a fault. Other crates cannot match a [`StrikeEffect`] exhaustively, so each gets an enum of its own.
+pub enum FaultExecutor {
+    /// The world does, or passes a command on.
+    World,
+    /// The kernel of a program does.
+    Kernel(KernelStrike),
+    /// The scene of a protocol does.
+    Scene(SceneStrike),
+}
+
+/// An effect that the kernel of a program executes.
+#[allow(missing_docs, reason = "`StrikeEffect` documents the variants of the same names")]
+pub enum KernelStrike {
+    Kill { lasts: Nanos },
+    File { path: String, fault: FileFault },
+    Reset { point: ResetPoint, skip: u32, only_accepted: bool },
+    SlowThreads { delay: Nanos, lasts: Nanos },
+}
+
+/// An effect that the scene of a protocol executes.
+pub enum SceneStrike {
+    /// A directed test fails.
+    FailTest(Violation),
+}
+
+/// How a fault takes its node out of service.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum NodeOutage {
+    /// The node stops at once.
+    Down,
+    /// It crashes in one of its next turns.
+    Crashing,
+    /// Its devices may report an error, at which it halts.
+    Failing,
+    /// Its data is damaged.
+    Damaged,
+    /// Its disk is replaced by an empty one, and it has to recover the data.
+    Wiped,
+    /// It is impaired for the rest of the run.
+    Impaired(Impairment),
+}
+
+/// The event of a node with which an armed fault strikes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "each is named after its record in a trace")]
+pub enum AwaitedEvent {
+    Down,
+    DiskError,
+    FailedFileSync,
+    FileDamage,
+    Kill,
+    PowerLossInCall,
+    Reset,
+    Stall,
+}
+
+macro_rules! effect_kinds {
+    ($($kind:ident),*) => {
+        /// The variants of [`StrikeEffect`] without their fields, which other crates can match exhaustively.
+        #[allow(missing_docs, reason = "`StrikeEffect` documents the variants of the same names")]
+        pub enum EffectKind { $($kind,)* }
+
+        impl From<&StrikeEffect> for EffectKind {
+            fn from(effect: &StrikeEffect) -> Self {
+                match effect { $(StrikeEffect::$kind { .. } => Self::$kind,)* }
+            }
+        }
+    };
+}
+
+effect_kinds! {
+    Faults, Split, Ring, Quiet, Wipe, Action, Kill, File, Reset, SlowThreads, Hold, Stall, Late, Directed, Triggers,
+    Mixed, Operator
+}
+
+impl StrikeEffect {
+    /// Returns its endpoints and numbers. The patterns have no `..`, so that a new field has to be described too.
+    pub(crate) fn fields(&mut self) -> Vec<EffectField<'_>> {
+        use EffectField::{Count, Delay, Endpoints, Lasts, Messages};
+        match self {
+            Self::Split { sides: [near, far], lasts } | Self::Hold { sides: [near, far], lasts } => {
+                vec![Endpoints(near), Endpoints(far), Lasts(lasts)]
+            }
+            Self::Ring { order, lasts } => vec![Endpoints(order), Lasts(lasts)],
+            Self::Quiet { lasts }
+            | Self::Wipe { lasts }
+            | Self::Kill { lasts }
+            | Self::Stall { lasts, is_isolated: _ } => vec![Lasts(lasts)],
+            Self::Action { action: _, lasts } => lasts.iter_mut().map(Lasts).collect(),
+            Self::File { path: _, fault: _ } => Vec::new(),
+            Self::Reset { point: _, skip, only_accepted: _ } => vec![Count(skip)],
+            Self::SlowThreads { delay, lasts } => vec![Delay("delay", delay), Lasts(lasts)],
+            Self::Late { messages, delay, lasts } => {
+                vec![Delay("delay", delay), Messages(messages), Lasts(lasts)]
+            }
+            Self::Faults(faults) => faults.iter_mut().map(EffectField::Plain).collect(),
+            Self::Mixed(parts) => parts.iter_mut().map(EffectField::Part).collect(),
+            Self::Directed(step) => vec![EffectField::Directed(step)],
+            Self::Triggers(rule) => vec![EffectField::Rule(rule)],
+            Self::Operator(step) => vec![EffectField::Step(step)],
+        }
+    }
+}
+
+impl FaultDescription {
+    /// The description of a fault that the world executes at once, and that leaves its node in service.
+    const IN_SERVICE: Self = Self { executor: FaultExecutor::World, outage: None, awaits: None };
+
+    fn outage(outage: NodeOutage) -> Self {
+        Self { outage: Some(outage), ..Self::IN_SERVICE }
+    }
+
+    fn awaiting(self, event: AwaitedEvent) -> Self {
+        Self { awaits: Some(event), ..self }
+    }
+
+    /// The machine of a program keeps running whatever its kernel does, so there is no outage.
+    fn in_kernel(strike: KernelStrike) -> Self {
+        Self { executor: FaultExecutor::Kernel(strike), ..Self::IN_SERVICE }
+    }
+
+    fn in_scene(strike: SceneStrike) -> Self {
+        Self { executor: FaultExecutor::Scene(strike), ..Self::IN_SERVICE }
+    }
+
+    /// Describes an effect. The [parts](StrikeEffect::parts) of a group describe themselves.
+    pub fn of_effect(effect: &StrikeEffect) -> Self {
+        match *effect {
+            StrikeEffect::Faults(_)
+            | StrikeEffect::Mixed(_)
+            | StrikeEffect::Split { .. }
+            | StrikeEffect::Ring { .. }
+            | StrikeEffect::Hold { .. }
+            | StrikeEffect::Quiet { .. }
+            | StrikeEffect::Stall { .. }
+            | StrikeEffect::Late { .. }
+            | StrikeEffect::Triggers(_) => Self::IN_SERVICE,
+            // An operator is no fault, and keeps within the limits by its own rules.
+            StrikeEffect::Action { .. } | StrikeEffect::Operator(_) => Self::IN_SERVICE,
+            StrikeEffect::Wipe { .. } => Self::outage(NodeOutage::Wiped),
+            StrikeEffect::Directed(ref step) => {
+                step.violation().map(SceneStrike::FailTest).map_or(Self::IN_SERVICE, Self::in_scene)
+            }
+            StrikeEffect::Kill { lasts } => {
+                Self::in_kernel(KernelStrike::Kill { lasts }).awaiting(AwaitedEvent::Kill)
+            }
+            StrikeEffect::File { ref path, fault } => {
+                Self::in_kernel(KernelStrike::File { path: path.clone(), fault }).awaiting(match fault {
+                    FileFault::FailedSync(_) => AwaitedEvent::FailedFileSync,
+                    FileFault::Damage(_) | FileFault::Truncation(_) => AwaitedEvent::FileDamage,
+                })
+            }
+            StrikeEffect::Reset { point, skip, only_accepted } => {
+                Self::in_kernel(KernelStrike::Reset { point, skip, only_accepted })
+                    .awaiting(AwaitedEvent::Reset)
+            }
+            StrikeEffect::SlowThreads { delay, lasts } => {
+                Self::in_kernel(KernelStrike::SlowThreads { delay, lasts }).awaiting(AwaitedEvent::Stall)
+            }
+        }
+    }
+
+    /// Describes an entry of a schedule.
+    pub fn of(fault: &RunFault) -> Self {
+        match fault {
+            RunFault::Plain(fault) => Self::of_plain(fault),
+            RunFault::Strike(strike) => Self::of_effect(&strike.effect),
+            RunFault::Deviation { deviation, .. } => match deviation {
+                Deviation::Crash { .. } => Self::outage(NodeOutage::Crashing).awaiting(AwaitedEvent::Down),
+                Deviation::Message { .. } | Deviation::Timer { .. } => Self::IN_SERVICE,
+            },
+            RunFault::Program(_, fault) => match fault {
+                ProgramFault::CrashInWrite(crash) => Self::IN_SERVICE.awaiting(match crash.loss {
+                    Loss::Process => AwaitedEvent::Kill,
+                    Loss::Power => AwaitedEvent::PowerLossInCall,
+                }),
+                ProgramFault::Terminate
+                | ProgramFault::Signal { .. }
+                | ProgramFault::CrashAtPoint { .. }
+                | ProgramFault::OfferCrashPoints
+                | ProgramFault::LastCrashPoint
+                | ProgramFault::Request(_)
+                | ProgramFault::Preemption { .. } => Self::IN_SERVICE,
+            },
+        }
+    }
+
+    fn of_plain(fault: &Fault) -> Self {
+        match *fault {
+            Fault::Crash { cut: Cut::Now, .. } => Self::outage(NodeOutage::Down).awaiting(AwaitedEvent::Down),
+            Fault::Crash { .. } => Self::outage(NodeOutage::Crashing).awaiting(AwaitedEvent::Down),
+            Fault::FailSync { .. } | Fault::FailWrite { .. } => {
+                Self::outage(NodeOutage::Failing).awaiting(AwaitedEvent::DiskError)
+            }
+            Fault::DiskFull { .. } => Self::outage(NodeOutage::Failing),
+            Fault::LoseDevices { .. } => Self::outage(NodeOutage::Damaged).awaiting(AwaitedEvent::Down),
+            Fault::Rot { .. }
+            | Fault::LoseWrite { .. }
+            | Fault::Misdirect { .. }
+            | Fault::Unreadable { .. } => Self::outage(NodeOutage::Damaged),
+            Fault::Impair { how, lasts: None, .. } => Self::outage(NodeOutage::Impaired(how)),
+            Fault::Impair { how: Impairment::Down, .. } => Self::outage(NodeOutage::Down),
+            Fault::Impair { .. }
+            | Fault::Restart { .. }
+            | Fault::Pause { .. }
+            | Fault::Slow { .. }
+            | Fault::Partition { .. }
+            | Fault::Isolate { .. }
+            | Fault::Sever { .. }
+            | Fault::Flap { .. }
+            | Fault::Clog { .. }
+            | Fault::Degrade { .. }
+            | Fault::Starve { .. }
+            | Fault::Drift { .. }
+            | Fault::Step { .. }
+            | Fault::Freeze { .. }
+            | Fault::DiskDegrade { .. }
+            | Fault::Control { .. }
+            | Fault::Heal => Self::IN_SERVICE,
+        }
+    }
+}
