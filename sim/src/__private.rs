@@ -19,6 +19,10 @@ pub use crate::failure::{
 pub use crate::hashing::hash_in_pieces;
 pub use crate::host::{ClockCopy, ProcessCreation, ProcessHost};
 pub use crate::panics::{CarriedPanic, with_caught_panic};
+pub use crate::plan::description::{
+    AwaitedEvent, EffectKind, FaultDescription, FaultExecutor, KernelStrike, NodeOutage, SceneStrike,
+};
+pub use crate::plan::fields::each_size;
 pub use crate::plan::{
     AimedCrash, PlanKey, PlanNumbers, ProgramFault, RunFault, RunPlan, RunSchedule, SIGNAL_NAMES,
     SwitchTrigger, ThreadSwitch, TimedFault, is_effect_name, signal_name,
@@ -27,6 +31,7 @@ pub use crate::requests::{
     COMMAND_GROUPS, Conversation, FAULT_AT_REQUEST, KEY_MARK, NO_RECOVERY, NO_TIMEOUT, RequestDeviation,
     RequestFault, RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
 };
+pub use crate::scene::hooks::SceneHooks;
 pub use crate::strike::directed::DirectedStep;
 pub use crate::strike::operator::{OperatorStep, OperatorVerb, OperatorWork};
 pub use crate::strike::sentence::{AT_DEADLINE, reset_sentence, strike_sentence, with_reasons};

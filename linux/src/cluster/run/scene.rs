@@ -1,6 +1,7 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
 mod failures;
+mod hooks;
 mod requests;
 
 use crate::FileSystem;
@@ -25,7 +26,7 @@ use seedfast_boundary::{
 };
 use seedfast_harness::judges::LogJudge;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{FailureRecord, LinkHealth, RunPlan};
+use seedfast_sim::__private::{FailureRecord, FaultDescription, FaultExecutor, RunPlan, SceneHooks};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -320,16 +321,15 @@ impl Scene for ProgramScene {
         if let StrikeEffect::Action { action, lasts } = &strike.effect {
             self.kernel(NodeId(strike.node)).borrow_mut().accept_action(action, *lasts);
         }
-        match strike.effect {
-            StrikeEffect::Quiet { .. } => {
-                self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_strikes())
-            }
+        if let StrikeEffect::Quiet { .. } = strike.effect {
+            return self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_strikes());
+        }
+        match FaultDescription::of_effect(&strike.effect).executor {
+            FaultExecutor::World => self.steering.tracker.struck(strike),
             // It counts only once the kernel has found its file, program, connection or thread.
-            StrikeEffect::File { .. }
-            | StrikeEffect::Kill { .. }
-            | StrikeEffect::Reset { .. }
-            | StrikeEffect::SlowThreads { .. } => {}
-            _ => self.steering.tracker.struck(strike),
+            FaultExecutor::Kernel(_) => {}
+            // Only a protocol has these.
+            FaultExecutor::Scene(_) => {}
         }
     }
 
@@ -337,8 +337,8 @@ impl Scene for ProgramScene {
         self.steering.latencies.get(&(from.0, to.0)).copied().unwrap_or_default()
     }
 
-    fn links_changed(&mut self, health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {
-        self.progress.links.update(self.kernels.len() as u8, health);
+    fn private_hooks(&mut self) -> Option<&mut dyn SceneHooks> {
+        Some(self)
     }
 
     fn postpone_heal(&mut self, at: Instant) -> Option<Instant> {
