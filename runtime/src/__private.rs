@@ -16,6 +16,11 @@ pub use crate::transport::mesh::failure::{DialFailure, last_dial};
 pub use crate::transport::mesh::{check_announcements, queue_overflows, report_queues};
 pub use crate::transport::registry::recorded_journals;
 
+/// The nodes of a cluster with their addresses, as servers and clients are given them.
+pub mod cluster {
+    pub use crate::cluster::{CLIENTS_ABOVE, Cluster, ClusterMember, HostPort, name, node, replica};
+}
+
 /// Returns the limits under which the resident memory for clients stays within `limits.total`. The rest is for what is
 /// not counted: spare capacity, the allocator's gaps, and connections that are being closed.
 pub fn resident_limits(limits: Limits) -> Limits {

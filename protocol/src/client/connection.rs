@@ -2,7 +2,7 @@
 
 use super::budget::{ConnectionBudget, ConnectionSlot};
 use super::socket::{ClientSocket, block_on, time_left};
-use crate::serve::introduction::NodeIntroduction;
+use crate::stack::introduction::NodeIntroduction;
 use crate::stack::{INTRODUCE, greeting};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::{NodeId, SessionId};

@@ -5,12 +5,12 @@
 
 use super::connection::{NodeDialer, SurveyReply};
 use super::socket::ClientSocket;
-use crate::serve::introduction::NodeIntroduction;
-use crate::serve::members::member_at;
 use crate::stack::book::ClusterBook;
+use crate::stack::introduction::NodeIntroduction;
 use crate::stack::lineage::LineageRelation;
+use crate::stack::members::member_at;
 use seedfast_boundary::{ClusterId, NodeId};
-use seedfast_node::__private::cluster::{Cluster, ClusterMember};
+use seedfast_runtime::__private::cluster::{Cluster, ClusterMember};
 use std::time::Instant;
 
 #[derive(Clone)]

@@ -23,14 +23,14 @@ pub(crate) use identity::{latest_generation, listed_cluster};
 pub(crate) use status::ask_for_status;
 
 use crate::retry::ATTEMPT_TIMEOUT;
-use crate::serve::members::{DEFAULT_PORT, loopback};
+use crate::stack::members::{DEFAULT_PORT, loopback};
 use crate::types::client_shapes;
 use call::RetryingCall;
 use identity::ExpectedCluster;
 use routes::ClientRoutes;
 use seedfast_boundary::NodeId;
 use seedfast_node::__private::access::{Access, BlockingStream};
-use seedfast_node::__private::cluster::Cluster;
+use seedfast_runtime::__private::cluster::Cluster;
 use seedfast_typed::__private::TypeShapes;
 use seedfast_typed::TypedService;
 use socket::{ClientSocket, block_on};

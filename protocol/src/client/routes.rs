@@ -5,12 +5,12 @@ use super::connection::{ConnectFailure, NodeConnection};
 use super::identity::ExpectedCluster;
 use super::lineage::FollowedLineage;
 use super::socket::ClientSocket;
-use crate::serve::introduction::NodeIntroduction;
-use crate::serve::members::member_at;
 use crate::stack::book::ClusterBook;
+use crate::stack::introduction::NodeIntroduction;
 use crate::stack::lineage::ClusterLineage;
+use crate::stack::members::member_at;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_node::__private::cluster::Cluster;
+use seedfast_runtime::__private::cluster::Cluster;
 use std::collections::BTreeMap;
 use std::time::Instant;
 

@@ -2,19 +2,19 @@
 
 use super::connection::{ConnectFailure, NodeDialer, describe};
 use super::socket::block_on;
-use crate::NodeStatus;
-use crate::serve::introduction::NodeIntroduction;
 use crate::stack::STATUS;
+use crate::stack::introduction::NodeIntroduction;
 use seedfast_node::__private::access::{Access, BlockingStream};
-use seedfast_node::__private::cluster::ClusterMember;
+use seedfast_runtime::__private::cluster::ClusterMember;
+use serde::de::DeserializeOwned;
 use std::time::Instant;
 
-pub(crate) fn ask_for_status(
+pub(crate) fn ask_for_status<Report: DeserializeOwned>(
     access: &Access,
     member: &ClusterMember,
     protocol: &str,
     deadline: Instant,
-) -> Result<(NodeIntroduction, NodeStatus), String> {
+) -> Result<(NodeIntroduction, Report), String> {
     let dialer = NodeDialer::new(protocol, access.clone());
     let mut connection = block_on(dialer.open::<BlockingStream>(&member.clients.to_string(), deadline))
         .map_err(|(ConnectFailure::Unreachable(why) | ConnectFailure::Rejected(why))| why)?;

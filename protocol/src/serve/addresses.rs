@@ -3,12 +3,13 @@
 //! `protocol/tests/fixtures/addresses-1` shows the file. Only protocols with an address book have it.
 
 use super::data::{NodeIdentity, replace_file};
-use super::introduction::NodeIntroduction;
-use super::members::{self, address_of, member_at};
+use super::members;
 use super::options::ServeNodeArgs;
 use super::{founding, incarnation, shapes};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::stack::book::ClusterBook;
+use crate::stack::introduction::NodeIntroduction;
+use crate::stack::members::{address_of, member_at};
 use crate::stack::{ClientFrontEnd, NodeRoster, NodeScreen, ScreenedNode};
 use seedfast_boundary::ClusterId;
 use seedfast_node::__private::cluster::{Cluster, ClusterMember};

@@ -5,13 +5,14 @@
 
 use super::addresses::check_declared;
 use super::data::{InheritedState, JoinedNode, NodeIdentity};
-use super::introduction::NodeIntroduction;
-use super::members::{self, member_at};
+use super::members;
 use super::options::FormatNodeArgs;
 use crate::client::{ConnectFailure, NodeDialer};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::retry::ATTEMPT_TIMEOUT;
+use crate::stack::introduction::NodeIntroduction;
 use crate::stack::lineage::{ClusterLineage, LineageRelation};
+use crate::stack::members::member_at;
 use clap::{ArgGroup, Args};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};

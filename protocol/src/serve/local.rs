@@ -1,9 +1,10 @@
 //! `local`: all nodes as child processes on loopback.
 
 use super::data::{NodeIdentity, node_directory};
-use super::members::{self, LOCAL_NAME};
+use super::members::LOCAL_NAME;
 use super::options::{DeviceArgs, LocalNodesArgs};
 use crate::definition::ProtocolDefinition;
+use crate::stack::members;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_node::__private::cluster::{Cluster, HostPort};

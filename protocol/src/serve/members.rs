@@ -1,22 +1,14 @@
-//! The nodes of a cluster, and the cluster on loopback to which all commands default.
+//! The flags that name the nodes of a cluster, and their checks.
 
 use crate::definition::ProtocolDefinition;
+use crate::stack::members::{DEFAULT_PORT, address_of, loopback, member_at};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_node::__private::cluster::{self, Cluster, ClusterMember, HostPort};
+use seedfast_node::__private::cluster::{self, Cluster, HostPort};
 use seedfast_node::__private::exit_error::ExitError;
 use std::net::IpAddr;
 
-/// The port at which node 0 of the default cluster listens for peers.
-pub(crate) const DEFAULT_PORT: u16 = 7300;
 /// The name of clusters on loopback. With a name, a cluster stays the same if the next run has other ports.
 pub(super) const LOCAL_NAME: &str = "local";
-
-/// Returns the value of `--cluster` for nodes on consecutive ports of loopback.
-pub(crate) fn loopback(nodes: usize, port: u16) -> String {
-    let members: Vec<_> =
-        (0..nodes).map(|node| format!("{node}=127.0.0.1:{}", usize::from(port) + node)).collect();
-    members.join(",")
-}
 
 /// Returns the cluster of `--cluster`, or else that on loopback from `--port` on.
 pub(super) fn or_default(
@@ -40,17 +32,6 @@ pub(super) fn check(definition: &ProtocolDefinition, cluster: &Cluster) -> Resul
         )));
     }
     definition.check_size(count).map_err(ExitError::usage)
-}
-
-/// Returns what follows the id of a node in `--cluster`.
-pub(crate) fn address_of(member: &ClusterMember) -> String {
-    let entry = Cluster { replicas: vec![member.clone()] }.to_string();
-    entry.split_once('=').expect("an entry begins with its id").1.to_owned()
-}
-
-/// Parses such an address.
-pub(crate) fn member_at(node: NodeId, address: &str) -> Option<ClusterMember> {
-    cluster::replica(&format!("{}={address}", node.0)).ok()
 }
 
 /// Parses the value of `--address`, and returns its usual spelling.

@@ -2,7 +2,7 @@
 //!
 //! - `options`: their flags; `members`: the nodes of a cluster
 //! - `data`: `format`, and the identity of a data directory; `join`: that for a running cluster; `addresses`: its address book
-//! - `node`: `serve`, with its `process`, its `incarnation`, its `introduction` to clients and its `monitor`
+//! - `node`: `serve`, with its `process`, its `incarnation` and its `monitor`
 //! - `figures`, `health`: what it counts and reports; `status`: the command that asks for that
 //! - `embedding`, `handle`: a node within an application; `panics`: a panic as an error
 //! - `founding`: what distinguishes its cluster from others; `restore`: the command that begins a new generation
@@ -19,10 +19,9 @@ mod grow;
 mod handle;
 mod health;
 mod incarnation;
-pub(crate) mod introduction;
 mod join;
 mod local;
-pub(crate) mod members;
+mod members;
 mod monitor;
 mod node;
 mod notation;

@@ -2,9 +2,10 @@
 
 use super::grow::GrowDeviceArgs;
 use super::join::JoinArgs;
-use super::members::{self, DEFAULT_PORT};
+use super::members;
 use super::restore::RestoreNodeArgs;
 use crate::definition::ProtocolDefinition;
+use crate::stack::members::DEFAULT_PORT;
 use clap::{Args, Subcommand};
 use seedfast_boundary::NodeId;
 use seedfast_node::__private::assembly::ServerFlags;

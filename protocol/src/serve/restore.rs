@@ -8,12 +8,13 @@
 
 use super::data::{NodeIdentity, default_directory, replace_file};
 use super::grow::LockedJournal;
-use super::members::{self, address_of};
+use super::members;
 use super::{addresses, founding, incarnation, shapes};
 use crate::definition::{ProtocolDefinition, Refounding};
 use crate::log::OfflineLog;
 use crate::stack::book::{AddressEntry, ClusterBook};
 use crate::stack::lineage::{ClusterGeneration, FounderSerials};
+use crate::stack::members::address_of;
 use clap::{ArgGroup, Args};
 use seedfast_boundary::NodeId;
 use seedfast_boundary::checksum::xxh3_64_with_seed;

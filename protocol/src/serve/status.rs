@@ -2,11 +2,11 @@
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
 
 use super::health::NodeStatus;
-use super::introduction::NodeIntroduction;
 use super::members;
 use super::options::StatusArgs;
 use crate::client::{SurveyReply, ask_for_status, latest_generation, listed_cluster};
 use crate::definition::ProtocolDefinition;
+use crate::stack::introduction::NodeIntroduction;
 use crate::stack::lineage::LineageRelation;
 use seedfast_boundary::__private::one_line;
 use seedfast_boundary::{NodeId, PeerSet};
@@ -130,7 +130,9 @@ impl StatusSurvey<'_> {
             (&self.access, self.definition.name, Instant::now() + self.options.timeout);
         let mut successors = Vec::new();
         thread::scope(|scope| {
-            let ask = |member| scope.spawn(move || ask_for_status(access, member, protocol, deadline));
+            let ask = |member| {
+                scope.spawn(move || ask_for_status::<NodeStatus>(access, member, protocol, deadline))
+            };
             let threads: Vec<_> = nodes.iter().map(ask).collect();
             for (member, thread) in nodes.iter().zip(threads) {
                 let mut reply = thread.join().expect("it does not panic");

@@ -4,7 +4,9 @@
 pub(crate) mod book;
 mod front_end;
 pub(crate) mod greeting;
+pub(crate) mod introduction;
 pub(crate) mod lineage;
+pub(crate) mod members;
 mod roster;
 mod screen;
 

@@ -3,12 +3,11 @@
 //! `protocol/tests/fixtures/introduction-1` shows the text: a title, fields, an empty line, and the shapes of requests
 //! and responses. Asking is optional. A node of 0.1.5 responds as to any malformed request.
 
+use super::book::{ClusterBook, parse_node};
+use super::lineage::{ClusterLineage, LineageRelation, line};
 use super::members::{address_of, member_at};
-use crate::stack::book::{ClusterBook, parse_node};
-use crate::stack::lineage::{ClusterLineage, LineageRelation};
 use seedfast_boundary::{ClusterId, PeerSet};
-use seedfast_node::__private::cluster::{Cluster, ClusterMember};
-use seedfast_node::__private::identity::field;
+use seedfast_runtime::__private::cluster::{Cluster, ClusterMember};
 use seedfast_typed::__private::TypeShapes;
 use std::fmt;
 
@@ -85,17 +84,17 @@ impl NodeIntroduction {
         let (fields, shapes) =
             str::from_utf8(bytes.strip_prefix(TITLE.as_bytes())?).ok()?.split_once("\n\n")?;
         Some(NodeIntroduction {
-            cluster: ClusterId(u128::from_str_radix(field(fields, "cluster")?, 16).ok()?),
-            name: field(fields, "name").map(str::to_owned),
-            founders: field(fields, "founders")?.parse().ok()?,
+            cluster: ClusterId(u128::from_str_radix(line(fields, "cluster")?, 16).ok()?),
+            name: line(fields, "name").map(str::to_owned),
+            founders: line(fields, "founders")?.parse().ok()?,
             lineage: ClusterLineage::parse(fields).unwrap_or_else(ClusterLineage::unstated),
-            is_superseded: field(fields, "superseded") == Some("true"),
+            is_superseded: line(fields, "superseded") == Some("true"),
             internal: fields
                 .lines()
                 .filter_map(|line| parse_node(line.strip_prefix("internal: ")?))
                 .collect(),
             book: ClusterBook::parse(fields),
-            size: field(fields, "size").and_then(|size| size.parse().ok()),
+            size: line(fields, "size").and_then(|size| size.parse().ok()),
             shapes: shapes.parse().ok()?,
         })
     }

@@ -8,10 +8,13 @@
 //! another host and port. Without a slash the port for clients is [`CLIENTS_ABOVE`] above the one for replicas. Every
 //! replica needs the addresses of all others, because a follower redirects clients to the leader.
 
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+use core::str::FromStr;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
-use std::fmt;
-use std::str::FromStr;
 
 /// Default distance from the port for replicas up to the port for clients.
 pub const CLIENTS_ABOVE: u16 = 1000;
@@ -21,6 +24,7 @@ pub const CLIENTS_ABOVE: u16 = 1000;
 pub struct HostPort {
     /// A name, an IPv4 address, or an IPv6 address without its brackets.
     pub host: String,
+    /// The TCP port.
     pub port: u16,
 }
 
@@ -58,6 +62,7 @@ impl fmt::Display for HostPort {
 /// One replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterMember {
+    /// Its id.
     pub node: NodeId,
     /// The address for other replicas.
     pub peers: HostPort,
@@ -77,6 +82,7 @@ impl ClusterMember {
 /// All replicas of a cluster, in ascending order of their numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
+    /// The replicas.
     pub replicas: Vec<ClusterMember>,
 }
 
@@ -206,6 +212,7 @@ impl fmt::Display for Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloc::string::ToString;
 
     fn parse(text: &str) -> Cluster {
         text.parse().expect("it is well written")
