@@ -44,8 +44,15 @@ pub(crate) const ADMINISTRATIVE_REQUESTS: EditionDemand = EditionDemand {
                   [`is_administrative`](members.md#administrators) is false, so an ordinary password may send it too.",
 };
 
+pub(crate) const REAL_CLIENT: EditionDemand = EditionDemand {
+    since: Edition::Second,
+    summary: "the real client",
+    description: "In [seeds of the full stack](worlds.md#the-real-client), the workload's requests go through the real \
+                  `Client`, with its connections, its routing and its timeouts.",
+};
+
 /// All demands, from the oldest.
-const DEMANDS: &[EditionDemand] = &[ADMINISTRATIVE_REQUESTS];
+const DEMANDS: &[EditionDemand] = &[ADMINISTRATIVE_REQUESTS, REAL_CLIENT];
 
 impl Edition {
     const NEWEST: Edition = Edition::Second;

@@ -262,6 +262,9 @@ impl RunAccount<'_> {
         let clause = |(name, value): (&PlanKey, &u64)| match name {
             PlanKey::PreemptPercent => Some("threads are preempted".to_owned()),
             PlanKey::SplitPercent => Some(format!("{value} % of writes to sockets arrive in two pieces")),
+            PlanKey::FullStack if *value >= 3 => {
+                Some("the real client calls nodes in the real loop and transport".to_owned())
+            }
             PlanKey::FullStack => Some("the nodes run in the real loop and transport".to_owned()),
             PlanKey::DeployedSettings => Some("the settings have their deployed values".to_owned()),
             PlanKey::GraceMillis => None,

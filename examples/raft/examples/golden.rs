@@ -2,16 +2,17 @@
 
 use raft::StoreRequest::{Cas, Get, Put};
 use raft::simulation::{returned, simulated};
+use seedfast::Edition;
 use seedfast::prelude::*;
 use seedfast::simulation::harness::__private::SEED_KINDS;
-use seedfast::simulation::world::__private::{PlanKey, PlanRun, run_plan};
+use seedfast::simulation::world::__private::{PlanKey, PlanRun, RunPlan, run_plan};
 use seedfast::simulation::world::World;
 use seedfast::simulation::world::trace::NoTrace;
 
 /// The rarest kind has about one seed in 600.
 const MAX_SEEDS: u64 = 20_000;
-const SETTINGS: [PlanKey; 6] = [
-    PlanKey::FullStack,
+const WITH_REAL_CLIENT: u64 = 3;
+const SETTINGS: [PlanKey; 5] = [
     PlanKey::DeployedSettings,
     PlanKey::Founders,
     PlanKey::EndsSteady,
@@ -22,20 +23,31 @@ const SETTINGS: [PlanKey; 6] = [
 fn main() {
     let declared = simulated(raft::protocol());
     // Some kinds are only for a protocol that may rely on its timing.
-    let undeclared = raft::protocol()
-        .clients(3, ClientWorkload::cas_registers(Put, Get, Cas, returned))
-        .named("undeclared", "");
+    let undeclared = || {
+        raft::protocol()
+            .clients(3, ClientWorkload::cas_registers(Put, Get, Cas, returned))
+            .named("undeclared", "")
+    };
 
     let kinds = SEED_KINDS.iter().map(|kind| PlanKey::SeedKind(kind.name.to_owned()));
     for key in kinds.chain(SETTINGS) {
-        let (protocol, seed, plan) = (0..MAX_SEEDS)
-            .flat_map(|seed| [(&declared, seed), (&undeclared, seed)])
-            .map(|(protocol, seed)| (protocol, seed, protocol.plan_typed(seed)))
-            .find(|(.., plan)| plan.has(&key))
-            .unwrap_or_else(|| panic!("no seed has `{key}`: add a protocol that meets its conditions"));
-        let mut scene = protocol.scene_typed(&plan, seed).expect("a drawn plan is valid");
-        let run = run_plan(&mut World::new(), PlanRun::whole(seed, &plan), None, &mut *scene, &mut NoTrace);
-        assert_eq!(run.outcome.broken, None, "seed {seed} of `{}`", protocol.name());
-        println!("{key}: {} {seed} {:032x}", protocol.name(), run.outcome.trace_hash);
+        print_first(&key.to_string(), &[&declared, &undeclared()], |plan| plan.has(&key));
     }
+    let first_edition = undeclared().edition(Edition::First);
+    print_first("seedfast-full-stack", &[&first_edition], |plan| plan.has(&PlanKey::FullStack));
+    print_first("real client", &[&declared], |plan| {
+        plan.get(&PlanKey::FullStack) >= Some(WITH_REAL_CLIENT) && plan.has(&PlanKey::Founders)
+    });
+}
+
+/// Prints the hash of the first seed whose plan is wanted.
+fn print_first(label: &str, protocols: &[&dyn Scenario], is_wanted: impl Fn(&RunPlan) -> bool) {
+    let (protocol, seed, plan) = (0..MAX_SEEDS)
+        .flat_map(|seed| protocols.iter().map(move |protocol| (protocol, seed, protocol.plan_typed(seed))))
+        .find(|(.., plan)| is_wanted(plan))
+        .unwrap_or_else(|| panic!("no seed has `{label}`: add a protocol that meets its conditions"));
+    let mut scene = protocol.scene_typed(&plan, seed).expect("a drawn plan is valid");
+    let run = run_plan(&mut World::new(), PlanRun::whole(seed, &plan), None, &mut *scene, &mut NoTrace);
+    assert_eq!(run.outcome.broken, None, "seed {seed} of `{}`", protocol.name());
+    println!("{label}: {} {seed} {:032x}", protocol.name(), run.outcome.trace_hash);
 }

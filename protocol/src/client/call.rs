@@ -1,21 +1,20 @@
-//! One call: its attempts, and the nodes to which they go. Both clients run this code.
+//! One call: its attempts, and the nodes to which they go. All clients run this code.
 
 use super::connection::{self, ConnectFailure, NodeConnection, SurveyReply};
 use super::identity::{ExpectedCluster, identify};
-use super::socket::ClientSocket;
+use super::socket::ClientRuntime;
 use super::{CallError, ClientCore};
 use crate::retry::AttemptFailure::{self, InDoubt, NotExecuted};
 use crate::retry::RequestAttempts;
 use crate::stack::lineage::ClusterLineage;
 use crate::stack::{FORBIDDEN_REQUEST, SUBSCRIBE};
 use crate::types::ADVICE;
-use seedfast_boundary::{BufferMut, NodeId, PeerSet};
+use seedfast_boundary::{BufferMut, Duration, Instant, NodeId, PeerSet};
 use seedfast_typed::__private::{MALFORMED_REQUEST, MAX_REQUEST};
 use seedfast_typed::{Disposition, TypedService, decode, encode};
 use std::collections::BTreeMap;
 use std::io;
 use std::marker::PhantomData;
-use std::time::{Duration, Instant};
 
 /// Maximum number of attempts of one call that have timed out, and whose responses are still accepted. The oldest stay.
 const MAX_OVERDUE: usize = 8;
@@ -46,7 +45,7 @@ impl FailedAttempt {
 }
 
 /// A call owns the connections of its pending requests. Dropping it closes them, which releases what their nodes hold.
-pub(super) struct RetryingCall<'a, S, T> {
+pub(super) struct RetryingCall<'a, S, T: ClientRuntime> {
     core: &'a ClientCore<T>,
     request: Vec<u8>,
     is_idempotent: bool,
@@ -60,7 +59,7 @@ pub(super) struct RetryingCall<'a, S, T> {
     service: PhantomData<fn() -> S>,
 }
 
-impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
+impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
     pub(super) fn new(core: &'a ClientCore<T>, request: &S::Request) -> Self {
         RetryingCall {
             core,
@@ -118,26 +117,30 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
             }
             let candidates = self.candidates();
             attempts.set_servers(candidates);
-            let pause = attempts.fail(failed.failure).map(Duration::from);
+            let pause = attempts.fail(failed.failure);
             core.routes().next = attempts.target();
             let has_hope = !candidates.and_not(unusable).is_empty();
-            let Some(pause) = pause.filter(|pause| has_hope && Instant::now() + *pause < last_retry) else {
+            let Some(pause) = pause.filter(|pause| has_hope && self.now() + *pause < last_retry) else {
                 break;
             };
-            if !pause.is_zero() {
-                T::sleep(pause).await;
+            if pause > Duration::ZERO {
+                core.dialer.runtime.sleep(pause).await;
                 if !std::mem::take(&mut self.has_sent) {
-                    self.ask_other_nodes(last_retry.min(Instant::now() + core.attempt_timeout)).await;
+                    self.ask_other_nodes(last_retry.min(self.now() + core.attempt_timeout)).await;
                 }
             }
         }
-        while !self.overdue.is_empty() && Instant::now() < deadline {
+        while !self.overdue.is_empty() && self.now() < deadline {
             if let Some(response) = self.poll_overdue().await {
                 return Ok(response);
             }
         }
         let why = reasons.into_values().collect::<Vec<_>>().join("; ");
         Err(if attempts.is_in_doubt() { CallError::InDoubt(why) } else { CallError::NotExecuted(why) })
+    }
+
+    fn now(&self) -> Instant {
+        self.core.dialer.runtime.now()
     }
 
     /// Returns the nodes to connect to. A client of one node needs the others until it has that node's present address.
@@ -166,7 +169,7 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
             }
             routes.expected.admit(&reply.found) && routes.learn(&reply.found)
         };
-        core.dialer.survey::<T>(others, deadline, has_news).await;
+        core.dialer.survey(others, deadline, has_news).await;
         if let Some(reply) = unidentified {
             let _ = self.admit(&reply, deadline).await;
         }
@@ -177,7 +180,7 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
     async fn search_later_generation(&self, deadline: Instant) {
         let core = self.core;
         // The request needs the other half.
-        let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
+        let deadline = deadline - deadline.since(self.now()).over(2);
         let restores = core.routes().lineage.restores();
         let known = core.routes().known();
         let mut nodes = Vec::new();
@@ -191,10 +194,10 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
             }
             routes.lineage.restores() > restores
         };
-        core.dialer.survey::<T>(nodes, deadline, has_followed).await;
+        core.dialer.survey(nodes, deadline, has_followed).await;
         let mut routes = core.routes();
         if routes.lineage.restores() == restores {
-            routes.next_search = Some(Instant::now() + SEARCH_INTERVAL);
+            routes.next_search = Some(self.now() + SEARCH_INTERVAL);
         }
     }
 
@@ -205,17 +208,20 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         deadline: Instant,
     ) -> Result<S::Response, FailedAttempt> {
         let core = self.core;
-        let attempt_deadline = deadline.min(Instant::now() + core.attempt_timeout);
+        let attempt_deadline = deadline.min(self.now() + core.attempt_timeout);
         let call_deadline = deadline;
         let deadline = if self.is_idempotent { attempt_deadline } else { deadline };
         let mut connection = self.connect(node, address, attempt_deadline).await.map_err(|failure| {
             core.routes().avoid(node, address);
             match failure {
                 ConnectFailure::Unreachable(why) => FailedAttempt::transient(NotExecuted(None), why),
-                ConnectFailure::Rejected(why) => FailedAttempt::permanent(NotExecuted(None), why),
+                ConnectFailure::Rejected(why) => {
+                    core.dialer.runtime.count("strangers refused");
+                    FailedAttempt::permanent(NotExecuted(None), why)
+                }
             }
         })?;
-        let is_search_due = core.routes().next_search.is_some_and(|due| due <= Instant::now());
+        let is_search_due = core.routes().next_search.is_some_and(|due| due <= self.now());
         if is_search_due {
             self.search_later_generation(attempt_deadline).await;
         }
@@ -239,22 +245,22 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         self.has_sent = true;
         connection.send(&self.request, deadline).await.map_err(FailedAttempt::broken)?;
         let response = loop {
-            let is_polling = !self.overdue.is_empty() || Instant::now() >= deadline;
-            let until = if is_polling { Instant::now() + POLL_INTERVAL } else { deadline };
+            let is_polling = !self.overdue.is_empty() || self.now() >= deadline;
+            let until = if is_polling { self.now() + POLL_INTERVAL } else { deadline };
             if let Some(response) = self.receive(&mut connection, until).await? {
                 break response;
             }
             if let Some(response) = self.poll_overdue().await {
                 return Ok(response);
             }
-            if Instant::now() < deadline {
+            if self.now() < deadline {
                 continue;
             }
             self.overdue.truncate(MAX_OVERDUE - 1);
             if let Some(slot) = core.dialer.budget.for_auxiliary() {
                 connection.slot = Some(slot);
                 self.overdue.push(connection);
-            } else if self.overdue.is_empty() && Instant::now() < call_deadline {
+            } else if self.overdue.is_empty() && self.now() < call_deadline {
                 // If the request is merely slow, closing its only attempt would discard the response. If the node
                 // hangs, the calls that have slots soon complete elsewhere.
                 continue;
@@ -268,6 +274,7 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
                 return Ok(response);
             }
             Disposition::Redirect(named) => {
+                core.dialer.runtime.count("redirects");
                 if let Some(named) = named.filter(|named| core.routes().known().contains(*named)) {
                     self.named = self.named.with(named);
                 }
@@ -317,9 +324,10 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
     /// Returns the result of an attempt that has timed out, if one has arrived. Attempts that have failed are dropped.
     async fn poll_overdue(&mut self) -> Option<S::Response> {
         for mut connection in std::mem::take(&mut self.overdue) {
-            match self.receive(&mut connection, Instant::now() + POLL_INTERVAL).await {
+            match self.receive(&mut connection, self.now() + POLL_INTERVAL).await {
                 Ok(None) => self.overdue.push(connection),
                 Ok(Some(response)) if S::disposition(&response) == Disposition::Completed => {
+                    self.core.dialer.runtime.count("overdue responses");
                     self.core.routes().next = connection.node;
                     return Some(response);
                 }
@@ -378,7 +386,7 @@ impl<'a, S: TypedService, T: ClientSocket> RetryingCall<'a, S, T> {
         let (core, found) = (self.core, &reply.found);
         let expected = core.routes().expected.clone();
         if let ExpectedCluster::Listed(list) = expected {
-            let Some(chosen) = identify::<T>(&list, reply, &core.dialer, deadline).await else {
+            let Some(chosen) = identify(&list, reply, &core.dialer, deadline).await else {
                 // More nodes may respond at the next attempt.
                 return Err(ConnectFailure::Unreachable(format!(
                     "it seems to belong to {found}: correct the list, or give the cluster's name"

@@ -1,18 +1,17 @@
 //! A client's connection to one node.
 
+use super::access::{Access, ClientCipher, spellings};
 use super::budget::{ConnectionBudget, ConnectionSlot};
-use super::socket::{ClientSocket, block_on, time_left};
+use super::socket::{ClientRuntime, ClientSocket};
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::{INTRODUCE, greeting};
 use seedfast_boundary::checksum::xxh3_64;
-use seedfast_boundary::{NodeId, SessionId};
-use seedfast_node::__private::access::{Access, BlockingStream, ClientCipher, spellings};
+use seedfast_boundary::{Duration, Instant, NodeId, SessionId};
 use seedfast_runtime::__private::frame::{put_request, take_answer};
 use seedfast_typed::__private::MALFORMED_REQUEST;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::mpsc::{self, TryRecvError};
-use std::time::{Duration, Instant};
 
 /// Maximum idle time of a connection that is reused. A firewall or a reboot ends a connection without notice, and a
 /// request that is sent on it would be in doubt.
@@ -25,14 +24,16 @@ const SURVEY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// What a client needs to open connections.
 #[derive(Clone)]
-pub(crate) struct NodeDialer {
+pub(crate) struct NodeDialer<T> {
+    pub(super) runtime: T,
     pub(crate) protocol: String,
     pub(crate) access: Access,
     pub(super) budget: Arc<ConnectionBudget>,
 }
 
-pub(super) struct NodeConnection<T> {
-    socket: T,
+pub(super) struct NodeConnection<T: ClientRuntime> {
+    runtime: T,
+    socket: T::Socket,
     /// It is declared after the socket, so that it is returned after that is closed.
     pub(super) slot: Option<ConnectionSlot>,
     cipher: ClientCipher,
@@ -65,13 +66,13 @@ impl From<io::Error> for ConnectFailure {
     }
 }
 
-impl NodeDialer {
-    pub(crate) fn new(protocol: &str, access: Access) -> Self {
-        NodeDialer { protocol: protocol.to_owned(), access, budget: Arc::default() }
+impl<T: ClientRuntime> NodeDialer<T> {
+    pub(crate) fn new(runtime: T, protocol: &str, access: Access) -> Self {
+        NodeDialer { runtime, protocol: protocol.to_owned(), access, budget: Arc::default() }
     }
 
     /// Connects, checks the greeting, sends the password if the node needs one, and asks for its introduction.
-    pub(super) async fn open<T: ClientSocket>(
+    pub(super) async fn open(
         &self,
         address: &str,
         deadline: Instant,
@@ -106,13 +107,14 @@ impl NodeDialer {
     }
 
     /// Returns a connection after its greeting, and whether it needs a password.
-    async fn connect<T: ClientSocket>(
+    async fn connect(
         &self,
         address: &str,
         deadline: Instant,
     ) -> Result<(NodeConnection<T>, bool), ConnectFailure> {
         let mut connection = NodeConnection {
-            socket: T::connect(address, time_left(deadline)?).await?,
+            runtime: self.runtime.clone(),
+            socket: self.runtime.connect(address, self.runtime.time_left(deadline)?).await?,
             slot: None,
             cipher: ClientCipher::new(&self.access, address)?,
             node: NodeId(0),
@@ -120,7 +122,7 @@ impl NodeDialer {
             introduction: None,
             received: Vec::new(),
             sequence: 0,
-            last_used: Instant::now(),
+            last_used: self.runtime.now(),
         };
         let bytes = connection.read_exactly(deadline).await.map_err(|error| match error.into() {
             ConnectFailure::Unreachable(why) => ConnectFailure::Unreachable(format!(
@@ -133,19 +135,9 @@ impl NodeDialer {
         Ok((NodeConnection { node, ..connection }, needs_password))
     }
 
-    /// Returns the node at an address, and its introduction. It blocks.
-    pub(crate) fn ask(
-        &self,
-        address: &str,
-        timeout: Duration,
-    ) -> Result<(NodeId, Option<NodeIntroduction>), ConnectFailure> {
-        let connection = block_on(self.open::<BlockingStream>(address, Instant::now() + timeout))?;
-        Ok((connection.node, connection.introduction))
-    }
-
     /// Asks nodes for their introductions until `is_enough` holds for a reply. It asks all at once, so that one which hangs
     /// delays no other.
-    pub(super) async fn survey<T: ClientSocket>(
+    pub(super) async fn survey(
         &self,
         nodes: Vec<(NodeId, String)>,
         deadline: Instant,
@@ -157,28 +149,49 @@ impl NodeDialer {
                 if let Some(slot) = self.budget.for_auxiliary() {
                     break slot;
                 }
-                if receiver.try_iter().any(&mut is_enough) || Instant::now() >= deadline {
+                if receiver.try_iter().any(&mut is_enough) || self.runtime.now() >= deadline {
                     return;
                 }
-                T::sleep(SURVEY_INTERVAL).await;
+                self.runtime.sleep(SURVEY_INTERVAL).await;
             };
-            let (sender, dialer) = (sender.clone(), self.clone());
-            T::spawn(async move {
-                let _slot = slot;
-                if let Ok(NodeConnection { node, introduction: Some(found), .. }) =
-                    dialer.open::<T>(&address, deadline).await
-                {
-                    let _ = sender.send(SurveyReply { expected, node, found });
-                }
+            let replies = sender.clone();
+            self.runtime.spawn(SurveyQuery {
+                dialer: self.clone(),
+                expected,
+                address,
+                deadline,
+                replies,
+                _slot: slot,
             });
         }
         drop(sender);
         loop {
             match receiver.try_recv().map(&mut is_enough) {
                 Ok(false) => {}
-                Err(TryRecvError::Empty) if Instant::now() < deadline => T::sleep(SURVEY_INTERVAL).await,
+                Err(TryRecvError::Empty) if self.runtime.now() < deadline => {
+                    self.runtime.sleep(SURVEY_INTERVAL).await
+                }
                 Ok(true) | Err(_) => return,
             }
+        }
+    }
+}
+
+/// The part of a survey that asks one address. It is a type, and no future, because only some runtimes need it to be `Send`.
+pub(crate) struct SurveyQuery<T> {
+    dialer: NodeDialer<T>,
+    expected: NodeId,
+    address: String,
+    deadline: Instant,
+    replies: mpsc::Sender<SurveyReply>,
+    _slot: ConnectionSlot,
+}
+
+impl<T: ClientRuntime> SurveyQuery<T> {
+    pub(crate) async fn run(self) {
+        let opened = self.dialer.open(&self.address, self.deadline).await;
+        if let Ok(NodeConnection { node, introduction: Some(found), .. }) = opened {
+            let _ = self.replies.send(SurveyReply { expected: self.expected, node, found });
         }
     }
 }
@@ -191,10 +204,10 @@ pub(crate) struct SurveyReply {
     pub(crate) found: NodeIntroduction,
 }
 
-impl<T: ClientSocket> NodeConnection<T> {
+impl<T: ClientRuntime> NodeConnection<T> {
     /// Whether the connection has been idle for too long to take another request.
     pub(super) fn has_expired(&self) -> bool {
-        self.last_used.elapsed() >= MAX_IDLE
+        self.runtime.now().since(self.last_used) >= MAX_IDLE
     }
 
     /// Reads what has arrived on an idle connection, and returns whether it can take another request.
@@ -218,8 +231,8 @@ impl<T: ClientSocket> NodeConnection<T> {
 
     /// Sends a request with the next sequence number.
     pub(super) async fn send(&mut self, request: &[u8], deadline: Instant) -> io::Result<()> {
-        self.sequence += 1;
-        self.last_used = Instant::now();
+        self.sequence = self.runtime.next_sequence(self.sequence);
+        self.last_used = self.runtime.now();
         let mut frame = Vec::new();
         put_request(&mut frame, SessionId::NONE, self.sequence, request);
         self.write(frame, deadline).await
@@ -273,7 +286,7 @@ impl<T: ClientSocket> NodeConnection<T> {
 
     async fn read_more(&mut self, deadline: Instant) -> io::Result<()> {
         let mut bytes = vec![0; READ];
-        let count = self.socket.read(&mut bytes, time_left(deadline)?).await?;
+        let count = self.socket.read(&mut bytes, self.runtime.time_left(deadline)?).await?;
         self.accept(&bytes[..count])
     }
 
@@ -286,7 +299,7 @@ impl<T: ClientSocket> NodeConnection<T> {
 
     async fn write(&mut self, plain: Vec<u8>, deadline: Instant) -> io::Result<()> {
         let bytes = self.cipher.encrypt(plain)?;
-        self.socket.write_all(&bytes, time_left(deadline)?).await
+        self.socket.write_all(&bytes, self.runtime.time_left(deadline)?).await
     }
 }
 

@@ -4,14 +4,13 @@
 //! So before its first request the client asks the listed nodes, and then keeps to the cluster that fits best.
 
 use super::connection::{NodeDialer, SurveyReply};
-use super::socket::ClientSocket;
+use super::socket::ClientRuntime;
 use crate::stack::book::ClusterBook;
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::lineage::LineageRelation;
 use crate::stack::members::member_at;
-use seedfast_boundary::{ClusterId, NodeId};
+use seedfast_boundary::{ClusterId, Instant, NodeId};
 use seedfast_runtime::__private::cluster::{Cluster, ClusterMember};
-use std::time::Instant;
 
 #[derive(Clone)]
 pub(super) enum ExpectedCluster {
@@ -135,14 +134,14 @@ impl ExpectedCluster {
 }
 
 /// Asks the other listed nodes after the first has replied, and returns one of the cluster that the list means.
-pub(super) async fn identify<T: ClientSocket>(
+pub(super) async fn identify<T: ClientRuntime>(
     list: &Cluster,
     first: &SurveyReply,
-    dialer: &NodeDialer,
+    dialer: &NodeDialer<T>,
     deadline: Instant,
 ) -> Option<NodeIntroduction> {
     // The request needs the other half.
-    let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
+    let deadline = deadline - deadline.since(dialer.runtime.now()).over(2);
     let others = list
         .replicas
         .iter()
@@ -154,7 +153,7 @@ pub(super) async fn identify<T: ClientSocket>(
         replies.push(reply);
         matches!(choose_installation(list, &replies), Some((_, true)))
     };
-    dialer.survey::<T>(others, deadline, is_decided).await;
+    dialer.survey(others, deadline, is_decided).await;
     listed_cluster(list, &replies).cloned()
 }
 

@@ -4,17 +4,16 @@ use super::budget::{ConnectionBudget, ConnectionSlot};
 use super::connection::{ConnectFailure, NodeConnection};
 use super::identity::ExpectedCluster;
 use super::lineage::FollowedLineage;
-use super::socket::ClientSocket;
+use super::socket::ClientRuntime;
 use crate::stack::book::ClusterBook;
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::lineage::ClusterLineage;
 use crate::stack::members::member_at;
-use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_runtime::__private::cluster::Cluster;
 use std::collections::BTreeMap;
-use std::time::Instant;
 
-pub(super) struct ClientRoutes<T> {
+pub(super) struct ClientRoutes<T: ClientRuntime> {
     pub(super) expected: ExpectedCluster,
     pub(super) lineage: FollowedLineage,
     /// The time from which a request first searches for a later generation. It is `None` until a node reports one.
@@ -33,7 +32,7 @@ pub(super) struct ClientRoutes<T> {
     idle: BTreeMap<NodeId, Vec<NodeConnection<T>>>,
 }
 
-impl<T: ClientSocket> ClientRoutes<T> {
+impl<T: ClientRuntime> ClientRoutes<T> {
     pub(super) fn new(list: Cluster, expected: ExpectedCluster) -> Self {
         ClientRoutes {
             expected,
@@ -49,7 +48,7 @@ impl<T: ClientSocket> ClientRoutes<T> {
     }
 
     /// Returns a copy for a client with other credentials or sockets.
-    pub(super) fn without_connections<U>(&self) -> ClientRoutes<U> {
+    pub(super) fn without_connections<U: ClientRuntime>(&self) -> ClientRoutes<U> {
         let ClientRoutes { next_search, next, internal, by_book, .. } = *self;
         ClientRoutes {
             expected: self.expected.clone(),
@@ -116,7 +115,8 @@ impl<T: ClientSocket> ClientRoutes<T> {
             return false;
         }
         if found.is_superseded {
-            self.next_search.get_or_insert_with(Instant::now);
+            // The first search is due at once.
+            self.next_search.get_or_insert_default();
         }
         let Some(book) = found.client_book() else { return false };
         let former = self.book.clone();

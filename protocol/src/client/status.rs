@@ -1,22 +1,24 @@
 //! Asks one node for its report.
 
+use super::blocking::{BlockingRuntime, block_on};
 use super::connection::{ConnectFailure, NodeDialer, describe};
-use super::socket::block_on;
+use super::socket::ClientRuntime;
 use crate::stack::STATUS;
 use crate::stack::introduction::NodeIntroduction;
-use seedfast_node::__private::access::{Access, BlockingStream};
+use seedfast_node::__private::access::Access;
 use seedfast_runtime::__private::cluster::ClusterMember;
 use serde::de::DeserializeOwned;
-use std::time::Instant;
+use std::time::Duration;
 
 pub(crate) fn ask_for_status<Report: DeserializeOwned>(
     access: &Access,
     member: &ClusterMember,
     protocol: &str,
-    deadline: Instant,
+    timeout: Duration,
 ) -> Result<(NodeIntroduction, Report), String> {
-    let dialer = NodeDialer::new(protocol, access.clone());
-    let mut connection = block_on(dialer.open::<BlockingStream>(&member.clients.to_string(), deadline))
+    let deadline = BlockingRuntime.now() + timeout.into();
+    let dialer = NodeDialer::new(BlockingRuntime, protocol, access.clone());
+    let mut connection = block_on(dialer.open(&member.clients.to_string(), deadline))
         .map_err(|(ConnectFailure::Unreachable(why) | ConnectFailure::Rejected(why))| why)?;
     let introduction =
         connection.introduction.take().ok_or("it runs, but Seedfast 0.1.5 reports no status: upgrade it")?;

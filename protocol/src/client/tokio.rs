@@ -1,16 +1,17 @@
 //! The client for Tokio.
 
+use super::blocking::BlockingRuntime;
 use super::call::RetryingCall;
-use super::socket::ClientSocket;
+use super::connection::SurveyQuery;
+use super::socket::{ClientRuntime, ClientSocket};
 use super::{CallError, Client, ClientCore};
-use seedfast_boundary::NodeId;
+use seedfast_boundary::{Duration, Instant, NodeId};
 use seedfast_typed::TypedService;
 use socket2::SockRef;
 use std::fmt;
 use std::io::{self, Read};
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -32,7 +33,7 @@ const MAX_CALLS: usize = 256;
 /// # Ok(()) }
 /// ```
 pub struct TokioClient<S> {
-    core: Arc<ClientCore<TcpStream>>,
+    core: Arc<ClientCore<TokioRuntime>>,
     permits: Arc<Semaphore>,
     service: PhantomData<fn() -> S>,
 }
@@ -41,7 +42,7 @@ impl<S: TypedService> Client<S> {
     /// Converts this client into one for Tokio. Nothing connects before the first call.
     pub fn into_tokio(self) -> TokioClient<S> {
         TokioClient {
-            core: Arc::new(self.core.without_connections()),
+            core: Arc::new(self.core.without_connections(TokioRuntime)),
             permits: Arc::new(Semaphore::new(MAX_CALLS)),
             service: PhantomData,
         }
@@ -61,9 +62,9 @@ impl<S: TypedService<Response: Send>> TokioClient<S> {
     ) -> impl Future<Output = Result<S::Response, CallError>> + Send + use<'a, S> {
         let call = RetryingCall::<S, _>::new(&self.core, request);
         async move {
-            let deadline = Instant::now() + self.core.timeout;
-            let max_wait = self.core.timeout - self.core.min_attempt_time();
-            let Ok(_permit) = time::timeout(max_wait, self.permits.acquire()).await else {
+            let deadline = TokioRuntime.now() + self.core.timeout;
+            let max_wait = (deadline - self.core.min_attempt_time()).since(TokioRuntime.now());
+            let Ok(_permit) = time::timeout(max_wait.into(), self.permits.acquire()).await else {
                 return Err(CallError::NotExecuted(format!(
                     "{MAX_CALLS} other calls of this client were in progress"
                 )));
@@ -91,13 +92,32 @@ impl<S> fmt::Debug for TokioClient<S> {
     }
 }
 
-impl ClientSocket for TcpStream {
-    async fn connect(address: &str, timeout: Duration) -> io::Result<Self> {
-        let socket = time::timeout(timeout, TcpStream::connect(address)).await??;
+#[derive(Clone)]
+struct TokioRuntime;
+
+impl ClientRuntime for TokioRuntime {
+    type Socket = TcpStream;
+
+    fn now(&self) -> Instant {
+        BlockingRuntime.now()
+    }
+
+    async fn sleep(&self, duration: Duration) {
+        time::sleep(duration.into()).await;
+    }
+
+    async fn connect(&self, address: &str, timeout: Duration) -> io::Result<TcpStream> {
+        let socket = time::timeout(timeout.into(), TcpStream::connect(address)).await??;
         socket.set_nodelay(true)?;
         Ok(socket)
     }
 
+    fn spawn(&self, query: SurveyQuery<Self>) {
+        tokio::spawn(query.run());
+    }
+}
+
+impl ClientSocket for TcpStream {
     async fn write_all(&mut self, mut bytes: &[u8], timeout: Duration) -> io::Result<()> {
         let write = async {
             while !bytes.is_empty() {
@@ -109,24 +129,19 @@ impl ClientSocket for TcpStream {
             }
             Ok(())
         };
-        time::timeout(timeout, write).await?
+        time::timeout(timeout.into(), write).await?
     }
 
     async fn read(&mut self, into: &mut [u8], timeout: Duration) -> io::Result<usize> {
-        time::timeout(timeout, self.async_io(Interest::READABLE, || (&*SockRef::from(&*self)).read(into)))
-            .await?
+        time::timeout(
+            timeout.into(),
+            self.async_io(Interest::READABLE, || (&*SockRef::from(&*self)).read(into)),
+        )
+        .await?
     }
 
     // `try_read` would miss a close that the reactor has not seen yet, and the next request would be in doubt.
     fn read_now(&mut self, into: &mut [u8]) -> io::Result<usize> {
         (&*SockRef::from(&*self)).read(into)
-    }
-
-    async fn sleep(duration: Duration) {
-        time::sleep(duration).await;
-    }
-
-    fn spawn(task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(task);
     }
 }

@@ -7,7 +7,7 @@ use super::addresses::check_declared;
 use super::data::{InheritedState, JoinedNode, NodeIdentity};
 use super::members;
 use super::options::FormatNodeArgs;
-use crate::client::{ConnectFailure, NodeDialer};
+use crate::client::{BlockingRuntime, ConnectFailure, NodeDialer};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::retry::ATTEMPT_TIMEOUT;
 use crate::stack::introduction::NodeIntroduction;
@@ -60,7 +60,7 @@ impl JoinArgs {
     }
 
     /// Returns the introduction of the first listed node that responds.
-    fn ask(&self, dialer: &NodeDialer) -> Result<NodeIntroduction, String> {
+    fn ask(&self, dialer: &NodeDialer<BlockingRuntime>) -> Result<NodeIntroduction, String> {
         let deadline = Instant::now() + self.timeout;
         loop {
             let (mut reasons, mut may_recover) = (Vec::new(), false);
@@ -93,7 +93,7 @@ pub(super) fn prepare(
     let origin = running.origin();
     check_declared(definition, origin)?;
     let access = Access::from_files(running.tls_ca.as_deref(), running.password_file.as_deref());
-    let dialer = NodeDialer::new(definition.name, access.map_err(ExitError::usage)?);
+    let dialer = NodeDialer::new(BlockingRuntime, definition.name, access.map_err(ExitError::usage)?);
     let found = running.ask(&dialer).map_err(ExitError::usage)?;
     if let Some(name) = name.as_ref().filter(|_| *name != found.name) {
         return Err(ExitError::usage(format!(

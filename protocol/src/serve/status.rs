@@ -1,5 +1,5 @@
 //! `status`: asks the listed nodes for their reports, and then the members that those name.
-#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
+#![expect(clippy::disallowed_methods, reason = "it runs outside of the simulation")]
 
 use super::health::NodeStatus;
 use super::members;
@@ -18,7 +18,6 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::thread;
-use std::time::Instant;
 
 const NOT_ALL_READY: u8 = 1;
 const NO_RESPONSE: u8 = 3;
@@ -126,13 +125,11 @@ impl StatusSurvey<'_> {
                 && !self.asked.contains(member)
                 && !matches!(self.replies.get(&member.node), Some((_, Ok(_))))
         });
-        let (access, protocol, deadline) =
-            (&self.access, self.definition.name, Instant::now() + self.options.timeout);
+        let (access, protocol, timeout) = (&self.access, self.definition.name, self.options.timeout);
         let mut successors = Vec::new();
         thread::scope(|scope| {
-            let ask = |member| {
-                scope.spawn(move || ask_for_status::<NodeStatus>(access, member, protocol, deadline))
-            };
+            let ask =
+                |member| scope.spawn(move || ask_for_status::<NodeStatus>(access, member, protocol, timeout));
             let threads: Vec<_> = nodes.iter().map(ask).collect();
             for (member, thread) in nodes.iter().zip(threads) {
                 let mut reply = thread.join().expect("it does not panic");

@@ -1,15 +1,20 @@
 //! The simulated clients. Each has one request at a time, and sends it until it has a result or gives up.
 
+mod calls;
+mod issued;
+
 use super::costs::RequestMeter;
 use super::failover::FailoverWatch;
+use super::full_stack::{PendingCallResult, SimulatedApplication};
 use super::nanos;
 use super::nodes::RequestArrivals;
 use super::phases::RunPhases;
 use super::sizes::SizeMeter;
 use super::workload::{ClientWorkload, NextRequest, OperationLog, POLL, RequestEnd, RequestSource};
 use crate::retry::{ATTEMPT_TIMEOUT, AttemptFailure, RequestAttempts};
+use issued::IssuedRequest;
 use seedfast_boundary::{Instant, NodeId, PeerSet, SessionId};
-use seedfast_harness::__private::{OperationWording, set_wording};
+use seedfast_harness::__private::set_wording;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
 use seedfast_sim::__private::{FailureRecord, SizedItem};
 use seedfast_sim::evidence::Evidence;
@@ -44,6 +49,8 @@ pub(super) struct ClientsSetup {
     pub(super) operations: Range<usize>,
     pub(super) arrivals: RequestArrivals,
     pub(super) sizes: Rc<RefCell<SizeMeter>>,
+    /// One for each client if they use the real one, and otherwise none.
+    pub(super) applications: Vec<SimulatedApplication>,
 }
 
 pub(super) type ClientsFactory =
@@ -78,34 +85,6 @@ pub(super) trait SimulatedClients {
     fn history(&self) -> String;
 }
 
-/// A request with what has become of it.
-struct IssuedRequest<S: TypedService> {
-    client: usize,
-    /// Its number in the history, if it is part of it.
-    operation: Option<u32>,
-    request: S::Request,
-    /// The sequence numbers of the attempts that may have been executed.
-    sequences: Vec<u64>,
-    /// The server of the latest attempt, and its response.
-    server: NodeId,
-    response: Option<S::Response>,
-}
-
-impl<S: TypedService> IssuedRequest<S> {
-    fn wording(&self) -> OperationWording {
-        let call = match &self.response {
-            Some(response) => format!("{:?} -> {response:?}", self.request),
-            None => format!("{:?} -> no response", self.request),
-        };
-        OperationWording { call, client: format!("c{} at {}", self.client, self.server) }
-    }
-
-    fn describe(&self) -> String {
-        let OperationWording { call, client } = self.wording();
-        format!("{call} ({client})")
-    }
-}
-
 /// The request on which a client works.
 struct CurrentRequest {
     /// Its place in [`ProtocolClients::issued`].
@@ -131,6 +110,8 @@ pub(super) struct ProtocolClients<S: TypedService> {
     source: Box<dyn RequestSource<S::Request, S::Response>>,
     log: OperationLog,
     clients: Vec<SimulatedClient>,
+    /// The application of each client with the result of its present call, if they use the real client.
+    applications: Vec<(SimulatedApplication, PendingCallResult<S::Response>)>,
     issued: Vec<IssuedRequest<S>>,
     /// The place in `issued` of the request that ended last.
     last_ended: Option<usize>,
@@ -188,6 +169,11 @@ impl<S: TypedService> ProtocolClients<S> {
             log: OperationLog::new(setup.nodes, setup.clients, setup.phases.ends_idle),
             failover: setup.phases.awaits_failover.then(|| FailoverWatch::new(setup.phases.timeout)),
             clients: clients.collect(),
+            applications: setup
+                .applications
+                .into_iter()
+                .map(|one| (one, PendingCallResult::default()))
+                .collect(),
             issued: Vec::new(),
             last_ended: None,
             servers: setup.servers,
@@ -233,12 +219,17 @@ impl<S: TypedService> ProtocolClients<S> {
                 self.issued.push(IssuedRequest {
                     client: id,
                     operation: self.log.pending(id),
-                    request,
+                    request: Rc::new(request),
                     sequences: Vec::new(),
                     server: client.server,
                     response: None,
+                    error: None,
                 });
-                self.begin_attempt(id, current, now, out);
+                if self.applications.is_empty() {
+                    self.begin_attempt(id, current, now, out);
+                } else {
+                    self.begin_call(id, current);
+                }
             }
         }
         Ok(())
@@ -258,19 +249,21 @@ impl<S: TypedService> ProtocolClients<S> {
         issued.sequences.push(self.last_sequence);
         issued.server = current.attempts.target();
         issued.response = None;
-        let bytes = encode(&issued.request, out.buffer());
+        let bytes = encode(&*issued.request, out.buffer());
         out.request(issued.server, SessionId::NONE, self.last_sequence, bytes);
 
+        let is_limited = self.is_full_stack && S::is_idempotent(&issued.request);
+        let wait = self.draw_attempt_timeout(id);
+        wake(now + if is_limited { wait.min(ATTEMPT_TIMEOUT.as_nanos()) } else { wait }, out);
+        self.clients[id].current = Some(current);
+    }
+
+    fn draw_attempt_timeout(&mut self, id: usize) -> Nanos {
         let client = &mut self.clients[id];
         let divisors = if client.pace.is_some() { &PACED_DIVISORS } else { &TIMEOUT_DIVISORS };
         let divisor =
             if self.log.is_healed || self.log.is_patient { 1 } else { client.draw.one_of(divisors) };
-        let mut wait = self.timeout / divisor;
-        if self.is_full_stack && S::is_idempotent(&issued.request) {
-            wait = wait.min(ATTEMPT_TIMEOUT.as_nanos());
-        }
-        wake(now + wait, out);
-        client.current = Some(current);
+        self.timeout / divisor
     }
 
     fn fail_attempt(
@@ -315,7 +308,7 @@ impl<S: TypedService> ProtocolClients<S> {
         let issued = &self.issued[current.index];
         let end = match &issued.response {
             Some(response) if is_completed => RequestEnd::Completed(response),
-            _ if current.attempts.is_in_doubt() => RequestEnd::InDoubt,
+            _ if !issued.sequences.is_empty() => RequestEnd::InDoubt,
             _ => RequestEnd::NotExecuted,
         };
         self.last_ended = Some(current.index);
@@ -395,6 +388,7 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
             }
             ClientInput::Start { .. } | ClientInput::Timer { .. } => match self.clients[id].current.take() {
                 None => self.begin_request(id, now, out)?,
+                Some(called) if !self.applications.is_empty() => self.end_call(id, called, now, out)?,
                 Some(paused) if paused.awaited.is_none() && self.is_idle() => {
                     self.end_request(id, &paused, false, now, out)?
                 }
@@ -446,6 +440,7 @@ impl<S: TypedService> SimulatedClients for ProtocolClients<S> {
     }
 
     fn judge(&mut self) -> Vec<FailureRecord> {
+        self.record_pending_calls();
         let responses = self.arrivals.responses.take();
         let completed: BTreeSet<u64> = responses
             .iter()

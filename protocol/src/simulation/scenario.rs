@@ -3,7 +3,7 @@
 use super::clients::ClientsSetup;
 use super::costs::CostJudge;
 use super::directed::ScriptInbox;
-use super::full_stack::{ClientLinks, WITH_PARKING};
+use super::full_stack::{ClientLinks, SimulatedApplication, WITH_PARKING, WITH_REAL_CLIENT};
 use super::host::LibraryHost;
 use super::judges::RunningJudge;
 use super::members::DecidedMembers;
@@ -229,6 +229,10 @@ impl ProtocolPlanner<'_> {
             spec.max_message_delays.iter().copied().min().map(super::nanos);
         running.inner.borrow_mut().parks_requests = number(plan, PlanKey::FullStack) >= WITH_PARKING;
         let linked_clients = if phases.is_full_stack { plan.schedule().clients } else { 0 };
+        let links: Vec<_> =
+            (0..linked_clients).map(|id| ClientLinks::new(ClientId(id), running.arrivals.clone())).collect();
+        let has_real_client = number(plan, PlanKey::FullStack) >= WITH_REAL_CLIENT;
+        running.inner.borrow_mut().has_real_client = has_real_client;
         let operated = self.operated_cluster(plan, phases, &running)?;
         let operator = operated.as_ref().and_then(|cluster| cluster.client_id());
         let script =
@@ -240,6 +244,8 @@ impl ProtocolPlanner<'_> {
         let clients = spec.clients.as_ref().filter(|_| workers > 0).map(|clients| {
             let drawn = number(plan, PlanKey::OperationsDrawn)
                 .min(clients.operations.saturating_mul(phases.operations_factor));
+            let application =
+                |id: u8| SimulatedApplication::new(self.definition.name, id, &links[usize::from(id)]);
             (clients.factory)(ClientsSetup {
                 draws: Draws::new(spec.processes.name, seed),
                 nodes: plan.schedule().nodes,
@@ -251,6 +257,7 @@ impl ProtocolPlanner<'_> {
                     ..drawn as usize,
                 arrivals: running.arrivals.clone(),
                 sizes: running.sizes.clone(),
+                applications: (0..workers).filter(|_| has_real_client).map(application).collect(),
             })
         });
         Ok(ProtocolScene {
@@ -268,9 +275,7 @@ impl ProtocolPlanner<'_> {
                 has_transport: phases.is_full_stack,
             },
             devices: nodes.iter().map(|node| self.simulated_devices(plan, node)).collect::<Result<_, _>>()?,
-            links: (0..linked_clients)
-                .map(|id| ClientLinks::new(ClientId(id), running.arrivals.clone()))
-                .collect(),
+            links,
             has_small_limits: running.message_limit.is_some() || number(plan, PlanKey::SmallDevice) > 0,
             running,
             clients: clients.transpose()?,

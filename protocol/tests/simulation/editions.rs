@@ -21,7 +21,7 @@ fn without_an_edition_one_line_says_what_the_newest_adds() {
     let text = report(operated(), "", 0);
     let lines: Vec<&str> = text.lines().filter(|line| line.contains("edition")).collect();
     assert!(
-        matches!(lines[..], [line] if line.contains("Edition::Second") && line.ends_with("request")),
+        matches!(lines[..], [line] if line.contains("Edition::Second") && line.contains("the real client")),
         "{text}"
     );
 

@@ -1,8 +1,9 @@
 //! What real processes do to a protocol, seeds do: queues, limits, encodings and deployed settings.
 
 use crate::commands::command;
-use crate::primary::{Bug, with_registers};
+use crate::primary::{Bug, Database, Request, primary, with_registers};
 use crate::{violation_of, violations};
+use seedfast_protocol::Edition;
 use seedfast_protocol::prelude::*;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -71,6 +72,26 @@ fn the_full_stack_judges_and_describes_a_protocol() {
         ["TCP connect", "Put(", "Get(", "write Put("].iter().all(|part| replay.contains(part)),
         "{replay}"
     );
+}
+
+#[test]
+fn the_second_edition_runs_the_real_client_in_the_full_stack() {
+    // The model needs to know which attempts have arrived, and it notices a request that is executed twice.
+    let counter = |bug| {
+        let workload = ClientWorkload::modelled(Database::default(), |draw| {
+            if draw.random.below(2) == 0 { Request::Add(1) } else { Request::Get(0) }
+        });
+        primary(bug).clients(3, workload.operations(40)).full_stack_percent(100)
+    };
+    let text = report(counter(Bug::None).edition(Edition::Second), "--seeds 0..40 --strict", 0);
+    for part in ["real client", "redirects", "overdue responses", "strangers refused"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    assert!(!report(counter(Bug::None).edition(Edition::First), "--seeds 0..2", 0).contains("real client"));
+
+    assert!(violations(&counter(Bug::Amnesia).edition(Edition::Second), 50).next().is_some());
+    let stalled = counter(Bug::Stall).edition(Edition::Second);
+    assert!(violations(&stalled, 50).any(|found| found.what.contains("node 0 at n0:8300: timed out")));
 }
 
 #[test]

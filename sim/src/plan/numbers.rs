@@ -64,6 +64,7 @@ keys! {
         /// The time by which deadlines are postponed, because those values make timers longer.
         GraceMillis "seedfast-grace-millis",
         /// Above 0 if the nodes of a protocol run in the real loop, transport and front end. From 2 on, that parks requests.
+        /// From 3 on, the workload uses the real client.
         FullStack "seedfast-full-stack",
         /// Present if a directed test has written the plan. The last client is then its script.
         Directed "seedfast-directed",

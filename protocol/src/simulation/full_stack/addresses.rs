@@ -3,14 +3,24 @@
 use super::PEER_PORT;
 use crate::simulation::nodes::RunningNodes;
 use crate::stack::book::ClusterBook;
+use crate::stack::members::member_at;
 use crate::{NodeConfig, NodeOrigin};
-use seedfast_boundary::NodeId;
+use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_runtime::__private::cluster::Cluster;
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::transport::JournalId;
 
+fn address(node: NodeId) -> String {
+    format!("{node}:{PEER_PORT}")
+}
+
+/// Returns these nodes as `--cluster` lists them.
+pub(super) fn list(nodes: PeerSet) -> Cluster {
+    Cluster { replicas: nodes.iter().filter_map(|node| member_at(node, &address(node))).collect() }
+}
+
 /// Returns the journal and the book with which an incarnation starts.
 pub(super) fn load(nodes: &RunningNodes, config: &NodeConfig) -> (JournalId, ClusterBook) {
-    let address = |node: NodeId| format!("{node}:{PEER_PORT}");
     let record = nodes.slot(config.node).record.borrow();
     let has_rejoined = config.origin == NodeOrigin::LostData;
     let origin = if has_rejoined { DeviceOrigin::Replacement } else { DeviceOrigin::Founding };

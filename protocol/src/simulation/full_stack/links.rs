@@ -1,5 +1,6 @@
 //! The connections of one client. They stand between the world and the client, which sends whole requests as in the
 //! fast world. Like those of the real client, they are reused while idle, and each attempt has one to itself.
+//! The real client opens its own, and only its calls run here.
 
 use super::CLIENT_PORT;
 use crate::simulation::clients::ClientVerdict;
@@ -21,17 +22,18 @@ const STREAMS_TIMER: u16 = 0;
 
 pub(crate) struct ClientLinks {
     streams: AsyncClient,
-    shared: Rc<SharedLinks>,
+    pub(super) shared: Rc<SharedLinks>,
     /// The attempts of the current request.
     attempts: Vec<SimTask>,
 }
 
 #[derive(Default)]
-struct SharedLinks {
+pub(super) struct SharedLinks {
     runtime: OnceCell<SimRuntime>,
     idle: RefCell<BTreeMap<NodeId, SimStream>>,
     inputs: RefCell<VecDeque<ClientInput>>,
     last_sequence: Cell<u64>,
+    has_new_call: Cell<bool>,
     arrivals: RequestArrivals,
 }
 
@@ -81,6 +83,9 @@ impl ClientLinks {
             for output in outputs.0 {
                 self.execute(output, now, out);
             }
+            if self.shared.has_new_call.take() {
+                self.run_tasks(now, out);
+            }
         }
         Ok(())
     }
@@ -100,13 +105,27 @@ impl ClientLinks {
             }
             _ => return,
         }
-        // Tasks run only in a turn, and a timer that is early does nothing else.
+        self.run_tasks(now, out);
+    }
+
+    /// Tasks run only in a turn, and a timer that is early does nothing else.
+    fn run_tasks(&mut self, now: Instant, out: &mut dyn ClientOutbox) {
         self.streams.turn(now, ClientInput::Timer { id: STREAMS_TIMER }, out);
     }
 }
 
 impl SharedLinks {
-    fn runtime(&self) -> &SimRuntime {
+    /// Runs a call of the real client. At its end, the timer of the simulated client fires.
+    pub(super) fn spawn_call(self: &Rc<Self>, call: impl Future<Output = ()> + 'static) {
+        let links = self.clone();
+        self.runtime().spawn(async move {
+            call.await;
+            links.deliver(ClientInput::Timer { id: 0 });
+        });
+        self.has_new_call.set(true);
+    }
+
+    pub(super) fn runtime(&self) -> &SimRuntime {
         self.runtime.get().expect("the start is the first input")
     }
 

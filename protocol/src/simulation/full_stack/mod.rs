@@ -2,6 +2,7 @@
 //! `seedfast-runtime-sim`. Whatever that code does to a protocol, such a seed does.
 //!
 //! - `node` is the process that the world runs, and `links` are the connections of a client
+//! - `application` runs the real client over `sockets`, and `introductions` is what nodes and strangers send to it
 //! - `turns` bounds what happens within the loops, and `addresses` has the books with which they start
 //! - `chunks` finds the protocol's values in the bytes of streams, for reports
 //! - `intruders` adds the claims of `serve`, and hosts that they must keep out
@@ -10,16 +11,21 @@
 //! build, and a trace must not depend on names.
 
 mod addresses;
+mod application;
 mod chunks;
+mod introductions;
 pub(super) mod intruders;
 mod links;
 mod node;
+mod sockets;
 mod turns;
 
+pub(super) use application::{CallSetup, PendingCallResult, SimulatedApplication};
 pub(super) use links::ClientLinks;
 pub(super) use node::StackNode;
 pub(super) use turns::InnerTurns;
 
+use crate::edition::REAL_CLIENT;
 use crate::simulation::planner::ProtocolPlanner;
 use seedfast_harness::sampler::{Draws, SECOND};
 use seedfast_runtime::transport::Limits;
@@ -28,8 +34,11 @@ use seedfast_sim::Nanos;
 
 const PEER_PORT: u16 = 7300;
 const CLIENT_PORT: u16 = 8300;
+const STRANGER_PORT: u16 = 8301;
 /// The value of [`PlanKey::FullStack`] from which the front end parks requests that wait. The plans of 0.1.6 have 1.
 pub(super) const WITH_PARKING: u64 = 2;
+/// The value from which the workload also uses the real client. Shrinking may lower it, because each value is a valid world.
+pub(super) const WITH_REAL_CLIENT: u64 = 3;
 /// The default share of the seeds. Each takes several times as long as one of the fast world.
 const DEFAULT_PERCENT: u64 = 5;
 /// The share of them whose disks have sectors of 4 KiB.
@@ -53,7 +62,9 @@ impl ProtocolPlanner<'_> {
         if !draw.percent(spec.full_stack_percent.unwrap_or(usual)) {
             return;
         }
-        plan.set(PlanKey::FullStack, WITH_PARKING);
+        // Clients that wait for a failover direct each attempt, which no application can do.
+        let has_real_client = self.definition.has_demand(&REAL_CLIENT) && !plan.has(&PlanKey::AwaitsFailover);
+        plan.set(PlanKey::FullStack, if has_real_client { WITH_REAL_CLIENT } else { WITH_PARKING });
         // A user's size or format of a device was chosen for the usual sectors.
         let has_own_devices = spec.device_size.is_some()
             || self.definition.groups.iter().any(|group| group.formatter.is_some());

@@ -1,8 +1,9 @@
 //! A node with its loop, its transport and its front end, as one process of the world.
 
-use super::{CLIENT_PORT, addresses, chunks};
+use super::{CLIENT_PORT, STRANGER_PORT, addresses, chunks, introductions};
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::simulation::watched::WatchedProcess;
+use crate::stack::introduction::NodeIntroduction;
 use crate::stack::{self, ClientFrontEnd, NodeRoster, greeting};
 use seedfast_boundary::__private::{QueueRelease, described_writes, is_describing};
 use seedfast_boundary::random::Random;
@@ -81,9 +82,26 @@ async fn serve(
     let transport_id = screened.as_ref().map_or(cluster, |own| own.lineage.transport_id(cluster));
     let membership = Membership { cluster: transport_id, me: node, members };
     let endpoint = open_without_registry(&runtime, membership, limits, journal).await?;
+    let greeting = greeting::encode(definition.name, node, false);
+    let mut front_end = ClientFrontEnd::new(clients::Limits::SHIPPED.patience);
+    front_end.needs_subscription = !definition.has_address_book();
+    let has_real_client = protocol.nodes.inner.borrow().has_real_client;
+    let introduction = has_real_client.then(|| introductions::of_node(definition, config, cluster));
+    if let Some(own) = &introduction {
+        front_end.introduce(&own.encode());
+        let stranger = ClientFrontEnd::new(clients::Limits::SHIPPED.patience);
+        stranger.introduce(&introductions::of_stranger(own.clone(), config).encode());
+        let listener = runtime.listen(&format!("{node}:{STRANGER_PORT}")).await?;
+        let fail = |_: &[u8]| panic!("the real client has sent a request to another cluster");
+        runtime.spawn(accept_clients(runtime.clone(), listener, greeting.clone(), stranger, fail));
+    }
     let nodes = protocol.nodes.clone();
+    let subscribers = front_end.clone();
     let roster = NodeRoster::new(&runtime, &endpoint, node, book, move |book| {
         nodes.slot(node).record.borrow_mut().book = Some(book.clone());
+        if let Some(own) = introduction.clone() {
+            subscribers.introduce(&NodeIntroduction { book: Some(book.clone()), ..own }.encode());
+        }
     });
     if definition.has_address_book() {
         roster.share();
@@ -94,19 +112,13 @@ async fn serve(
     stack::join(&runtime, &endpoint, roster.members().without(node)).await;
     screen.inspect(|screen| screen.start());
 
-    let front_end = ClientFrontEnd::new(clients::Limits::SHIPPED.patience);
     if !protocol.nodes.inner.borrow().parks_requests {
         disable_parking(&front_end.clients);
     }
     let start = Start { incarnation, ..drive::start(&runtime, cluster, node, &endpoint, &devices) };
     let mut process = JudgedProcess { protocol, descriptions, mesh: endpoint.watch(), roster };
     let mut ports = Ports { endpoint, devices, clients: front_end.clients.clone(), stop: Stop::default() };
-    runtime.spawn(accept_clients(
-        runtime.clone(),
-        listener,
-        greeting::encode(definition.name, node, false),
-        front_end,
-    ));
+    runtime.spawn(accept_clients(runtime.clone(), listener, greeting, front_end, |_| false));
     Ok(drive(&runtime, &mut process, start, &mut ports, &mut ()).await)
 }
 
@@ -115,10 +127,11 @@ async fn accept_clients(
     mut listener: SimListener,
     greeting: Vec<u8>,
     front_end: ClientFrontEnd,
+    is_forbidden: fn(&[u8]) -> bool,
 ) {
     while let Ok(mut stream) = accept(&mut listener).await {
         stream.write(&mut greeting.clone());
-        runtime.spawn(front_end.clone().serve(runtime.clone(), stream, |_| false));
+        runtime.spawn(front_end.clone().serve(runtime.clone(), stream, is_forbidden));
     }
 }
 

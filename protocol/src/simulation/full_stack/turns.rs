@@ -20,6 +20,8 @@ pub(crate) struct InnerTurns {
     pub(crate) overflow: Option<(NodeId, NodeId)>,
     /// Whether the front ends park requests that wait, as they have since 0.1.7.
     pub(crate) parks_requests: bool,
+    /// Whether they introduce their nodes, as the real client requires.
+    pub(crate) has_real_client: bool,
     /// With a maximum delay: when each message was last sent, by its sender, its receiver and its hash.
     sent: BTreeMap<(NodeId, NodeId, u64), Instant>,
     turns: u64,
