@@ -51,8 +51,15 @@ pub(crate) const CAUGHT_PANICS: EditionDemand = EditionDemand {
                   unless the protocol declares `allow_caught_panics`.",
 };
 
+pub(crate) const REAL_CLIENT: EditionDemand = EditionDemand {
+    since: Edition::Second,
+    summary: "the real client",
+    description: "In [seeds of the full stack](worlds.md#the-real-client), the workload's requests go through the real \
+                  `Client`, with its connections, its routing and its timeouts.",
+};
+
 /// All demands, from the oldest.
-const DEMANDS: &[EditionDemand] = &[ADMINISTRATIVE_REQUESTS, CAUGHT_PANICS];
+const DEMANDS: &[EditionDemand] = &[ADMINISTRATIVE_REQUESTS, CAUGHT_PANICS, REAL_CLIENT];
 
 impl Edition {
     const NEWEST: Edition = Edition::Second;
