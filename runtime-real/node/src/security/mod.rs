@@ -299,13 +299,8 @@ impl Credentials {
         }
     }
 
-    /// Returns whether a native client may continue. If there are passwords, its stream begins with one, after a length
-    /// in four bytes, and the reply is one byte: 1 if it is right.
-    pub async fn admit_native(&self, stream: &mut impl Stream) -> bool {
-        self.authenticate(stream).await.is_some()
-    }
-
-    /// Reads the password as [`admit_native`](Self::admit_native) does, and returns what the client may send.
+    /// Returns what a native client may send. If there are passwords, its stream begins with one, after a length in four
+    /// bytes, and the reply is one byte: 1 if it is right.
     pub(crate) async fn authenticate(&self, stream: &mut impl Stream) -> Option<ClientRights> {
         if !self.has_password() {
             return Some(ClientRights::All);
