@@ -1,9 +1,9 @@
 //! `cargo xtask bugs`: checks that each mutant with an `expect` is detected in its scenario, by the expected invariant.
 
 use super::list::{self, Mutant, PlantedBug};
-use super::search::{CaughtBy, MutantSearch, RangeResults};
-use super::{SEEDS, shrink};
-use crate::campaign::{EXPLORER, FirstFailure, Flavour};
+use super::search::{MutantSearch, RangeResults};
+use super::SEEDS;
+use crate::campaign::Flavour;
 use crate::{TaskResult, cannot, failed};
 use serde_json::json;
 
@@ -32,9 +32,6 @@ pub(crate) struct BugsArgs {
     /// Measure only with contracts on, or off [default: both]
     #[arg(long, value_parser = ["on", "off"])]
     contracts: Option<String>,
-    /// Shrink the first failure of each bug, and measure the result
-    #[arg(long)]
-    shrink: bool,
     /// Has no effect
     #[arg(long, hide = true)]
     guide: bool,
@@ -51,9 +48,6 @@ pub(crate) fn run(args: &BugsArgs) -> TaskResult {
         bugs.iter_mut().for_each(|bug| bug.scenario = scenario);
     }
     let mut search = MutantSearch::new(&all, args.seeds, None)?;
-    if args.shrink {
-        return shrink_all(&bugs, args, &mut search);
-    }
     let mut missed = Vec::new();
     for bug in &bugs {
         if !measure(bug, args, &mut search)? {
@@ -127,33 +121,4 @@ fn figures(found: &RangeResults, limit: u64) -> String {
         seeds(found).map(figure).collect::<Vec<_>>().join(" "),
         if caught.is_empty() { "nothing".into() } else { caught.join(", ") },
     )
-}
-
-/// Shrinks the first failure of each bug that a campaign finds; the explorer shrinks its own.
-fn shrink_all(bugs: &[PlantedBug<'_>], args: &BugsArgs, search: &mut MutantSearch<'_>) -> TaskResult {
-    // A bug that a contract detects at once does not show what campaigns detect, so contracts are off unless chosen.
-    let flavour = if args.contracts.as_deref() == Some("on") { Flavour::USUAL } else { Flavour::PRODUCTION };
-    let (mut small, mut not) = (Vec::new(), Vec::new());
-    for bug in bugs.iter().filter(|bug| bug.scenario != EXPLORER && (flavour.contracts || !bug.is_early)) {
-        let shrunk = match search.ranges(bug.mutant, flavour, bug.scenario, 1)?.0.remove(0).by {
-            Some(CaughtBy { seed: Some(seed), invariant, .. }) => {
-                let binary = search.builder.binary(bug.mutant.program(), Some(bug.mutant), flavour)?;
-                shrink::measure(&binary, bug.name, bug.scenario, &FirstFailure { seed, invariant })
-            }
-            Some(by) => failed(format!("its campaign ended without a failing seed: {}", by.invariant)),
-            None => failed(format!("no failure in {} seeds", args.seeds)),
-        };
-        match shrunk {
-            Ok(one) => {
-                println!("{}", if args.json { one.json().to_string() } else { one.row() });
-                small.push(one);
-            }
-            Err(why) => {
-                eprintln!("{} is not shrunk: {why}", bug.name);
-                not.push(bug.name);
-            }
-        }
-    }
-    shrink::judge(&small, args.json)?;
-    if not.is_empty() { Ok(()) } else { failed(format!("not measured: {}", not.join(", "))) }
 }

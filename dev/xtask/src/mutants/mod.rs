@@ -70,7 +70,6 @@ mod report;
 mod sample;
 mod score;
 mod search;
-mod shrink;
 
 use crate::campaign::{Flavour, SimulatorProgram};
 use crate::copies::ChangedFiles;
