@@ -1,5 +1,6 @@
 //! What the other crates of Seedfast need. It may change in any release.
 
+pub use crate::base::exact_time::{TimeUnit, exact_down_to};
 pub use crate::base::secrets::encodings::percent_decoded;
 pub use crate::base::secrets::{
     is_secret_field, is_secret_header, is_secret_name, looks_generated, mask, mask_data,

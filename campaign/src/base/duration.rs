@@ -1,5 +1,6 @@
 //! Parses and formats durations such as `10m`, `1.5s` and `200ms`.
 
+use crate::base::exact_time::{TimeUnit, exact_down_to};
 use crate::base::user_error::UserError;
 
 /// Parses a duration and returns it in nanoseconds.
@@ -67,10 +68,7 @@ pub(crate) fn approximate(nanos: u64) -> String {
 
 /// Formats a duration so that [`parse`] returns it exactly.
 pub(crate) fn exact(time: std::time::Duration) -> String {
-    match time.subsec_nanos() {
-        0 => format!("{}s", time.as_secs()),
-        nanos => format!("{}.{}s", time.as_secs(), format!("{nanos:09}").trim_end_matches('0')),
-    }
+    exact_down_to(TimeUnit::Seconds, time.as_nanos() as i128)
 }
 
 /// Formats a time or a duration to the millisecond.

@@ -14,6 +14,7 @@
 //! ]
 //! ```
 
+use crate::base::exact_time::{TIME_UNITS, TimeUnit, exact_down_to};
 use crate::base::layout;
 use seedfast_sim::__private::{PlanKey, PlanNumbers, RunPlan, RunSchedule, TimedFault};
 use seedfast_sim::Plan;
@@ -28,8 +29,6 @@ const TIME_FIELDS: [&str; 11] =
 const TIME_ENDINGS: [&str; 5] = ["_min", "_max", "_offset", "restart_after", "halted_after"];
 /// The tables in which those names mean something else: shares of a timeout, and an offset on a device.
 const WITHOUT_TIMES: [&str; 2] = ["times", "place"];
-/// The units, from the largest, each with its number of decimal places.
-const UNITS: [(&str, usize); 4] = [("s", 9), ("ms", 6), ("us", 3), ("ns", 0)];
 /// The fields that come first and last in their table. The others are in alphabetical order.
 const FIRST: [&str; 13] = [
     "parameters",
@@ -60,7 +59,7 @@ pub(super) fn text(name: &str, plan: &RunPlan) -> Result<String, toml::ser::Erro
     let mut schedule = json!(plan.schedule());
     each_time(&mut schedule, &mut |_, time| {
         if let Some(nanos) = time.as_number().and_then(serde_json::Number::as_i128) {
-            *time = with_unit(nanos).into();
+            *time = exact_down_to(TimeUnit::Nanos, nanos).into();
         }
     });
     let mut table = json!({ "schedule": schedule });
@@ -109,20 +108,13 @@ fn each_time(value: &mut Value, visit: &mut dyn FnMut(&str, &mut Value)) {
     }
 }
 
-/// Formats nanoseconds without a loss.
-fn with_unit(nanos: i128) -> String {
-    let fits = |(_, places): &(&str, usize)| nanos.abs() >= 10_i128.pow(*places as u32);
-    let (unit, places) = UNITS.into_iter().find(fits).unwrap_or(UNITS[0]);
-    let scale = 10_i128.pow(places as u32);
-    let number = format!("{}.{:0places$}", nanos / scale, nanos.abs() % scale);
-    format!("{}{unit}", number.trim_end_matches('0').trim_end_matches('.'))
-}
-
 /// Parses a time, unless it is not a whole number of nanoseconds.
 fn nanos_of(time: &str) -> Option<serde_json::Number> {
     let time = time.replace('µ', "u");
-    let (number, places) =
-        UNITS.into_iter().rev().find_map(|(unit, places)| Some((time.trim().strip_suffix(unit)?, places)))?;
+    let (number, places) = TIME_UNITS
+        .into_iter()
+        .rev()
+        .find_map(|(unit, places)| Some((time.trim().strip_suffix(unit)?, places)))?;
     let (whole, fraction) = number.trim().split_once('.').unwrap_or((number.trim(), ""));
     let fraction = fraction.trim_end_matches('0');
     if fraction.len() > places || !whole.ends_with(|c: char| c.is_ascii_digit()) {
@@ -210,7 +202,7 @@ impl WrittenPlan {
         match of_program.filter(|_| !plan.has_programs()) {
             Some(timed) => Err(format!(
                 "the fault at {} needs a program, and this plan is for a protocol: choose another `kind`",
-                with_unit(timed.at.into())
+                exact_down_to(TimeUnit::Nanos, timed.at.into())
             )),
             None => Ok(plan),
         }
@@ -242,7 +234,7 @@ mod tests {
             (7_000_000_137, "7.000000137s"),
         ];
         for (nanos, text) in times.into_iter().chain([(u64::MAX.into(), "18446744073.709551615s")]) {
-            assert_eq!(with_unit(nanos), text);
+            assert_eq!(exact_down_to(TimeUnit::Nanos, nanos), text);
             assert_eq!(nanos_of(text).and_then(|number| number.as_i128()), Some(nanos));
         }
         assert_eq!(nanos_of("-0.50 µs"), Some((-500).into()));

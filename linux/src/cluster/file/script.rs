@@ -7,7 +7,7 @@ use super::keys::keys_of;
 use super::values::{ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::plan::nanos;
-use seedfast_campaign::__private::{FaultWording, is_time_field};
+use seedfast_campaign::__private::{FaultWording, TimeUnit, exact_down_to, is_time_field};
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_sim::__private::{
     CommandReceiver, PlanKey, PlanNumbers, RunFault, RunPlan, RunSchedule, TimedFault, is_effect_name,
@@ -246,11 +246,7 @@ fn step_of(fault: &RunFault) -> Value {
 
 /// Formats nanoseconds without a loss.
 fn exact_time(time: i64) -> String {
-    let length = time.unsigned_abs();
-    let (digits, unit) = if (1..1_000_000_000).contains(&length) { (6, "ms") } else { (9, "s") };
-    let scale = 10_u64.pow(digits as u32);
-    let number = format!("{}.{:0digits$}", length / scale, length % scale);
-    format!("{}{}{unit}", if time < 0 { "-" } else { "" }, number.trim_end_matches('0').trim_end_matches('.'))
+    exact_down_to(TimeUnit::Millis, time.into())
 }
 
 /// Formats the value of a field as TOML, as [`stored`] reads it.
