@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 pub use crate::one_line::{breaks_line, one_line};
+pub use crate::prometheus::{MetricWriter, series_name};
 
 /// The operation under which a turn describes the messages that it receives from its own node. Incarnations begin at 1.
 pub const OWN_MESSAGES: OperationId = OperationId { incarnation: Incarnation(0), number: 0 };

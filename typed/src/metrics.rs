@@ -1,6 +1,6 @@
 //! The counters and gauges of a node, and their text for Prometheus.
 
-use seedfast_boundary::__private::one_line;
+use seedfast_boundary::__private::{MetricWriter, one_line, series_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 
@@ -109,11 +109,6 @@ fn is_name(text: &str) -> bool {
         && text.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
 }
 
-/// The format can escape a line feed, but no other control character. So those become visible text, as in logs.
-fn escaped(text: &str) -> String {
-    text.split('\n').map(|line| one_line(line).replace('\\', r"\\")).collect::<Vec<_>>().join(r"\n")
-}
-
 impl MetricSample {
     /// Sets a label, which distinguishes the samples of one metric. Its value may be any text.
     pub fn label(&mut self, name: &str, value: impl Display) -> &mut Self {
@@ -121,13 +116,12 @@ impl MetricSample {
         self
     }
 
+    fn labels(&self) -> Vec<(&str, String)> {
+        self.labels.iter().map(|(name, value)| (name.as_str(), value.clone())).collect()
+    }
+
     fn series(&self) -> String {
-        if self.labels.is_empty() {
-            return self.name.clone();
-        }
-        let pair =
-            |(name, value): (&String, &String)| format!("{name}=\"{}\"", escaped(value).replace('"', "\\\""));
-        format!("{}{{{}}}", self.name, self.labels.iter().map(pair).collect::<Vec<_>>().join(","))
+        series_name(&self.name, &self.labels())
     }
 }
 
@@ -138,16 +132,17 @@ impl Display for MetricSet {
         for sample in &self.samples {
             by_name.entry(&sample.name).or_default().push(sample);
         }
+        let mut page = String::new();
         for (name, samples) in by_name {
-            writeln!(f, "# HELP {name} {}\n# TYPE {name} {}", escaped(&samples[0].help), samples[0].kind)?;
+            let mut metric = MetricWriter::begin(&mut page, name, samples[0].kind, &samples[0].help);
             for sample in samples {
                 match sample.value {
-                    f64::INFINITY => writeln!(f, "{} +Inf", sample.series())?,
-                    f64::NEG_INFINITY => writeln!(f, "{} -Inf", sample.series())?,
-                    value => writeln!(f, "{} {value}", sample.series())?,
+                    f64::INFINITY => metric.sample(&sample.labels(), "+Inf"),
+                    f64::NEG_INFINITY => metric.sample(&sample.labels(), "-Inf"),
+                    value => metric.sample(&sample.labels(), value),
                 }
             }
         }
-        Ok(())
+        f.write_str(&page)
     }
 }

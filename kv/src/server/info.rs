@@ -4,6 +4,7 @@ use super::service::{COUNTERS, RespService};
 use crate::compat::FORMER_COUNTERS;
 use alloc::string::String;
 use core::fmt::Write;
+use seedfast_core::__private::MetricWriter;
 
 /// The Redis version that this server reports, because clients choose features by it.
 pub(super) const REDIS_VERSION: &str = "7.0.0";
@@ -135,7 +136,8 @@ pub fn status(service: &RespService) -> String {
 pub fn metrics(service: &RespService) -> String {
     let mut text = String::new();
     for (counter, name, help) in COUNTERS.iter().chain(FORMER_COUNTERS) {
-        metric(&mut text, &["seedfast_", name, "_total"].concat(), "counter", help, service.count(*counter));
+        let name = ["seedfast_", name, "_total"].concat();
+        MetricWriter::begin(&mut text, &name, "counter", help).sample(&[], service.count(*counter));
     }
     let gauges = [
         ("seedfast_connected_clients", "Clients connected now.", service.connected() as u64),
@@ -144,12 +146,8 @@ pub fn metrics(service: &RespService) -> String {
         ("seedfast_ready", "Whether clients should be sent here.", service.ready().is_ok().into()),
     ];
     for (name, help, value) in gauges {
-        metric(&mut text, name, "gauge", help, value);
+        MetricWriter::begin(&mut text, name, "gauge", help).sample(&[], value);
     }
     service.each_metric(&mut text);
     text
-}
-
-fn metric(text: &mut String, name: &str, kind: &str, help: &str, value: u64) {
-    let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}");
 }

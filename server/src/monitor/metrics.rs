@@ -3,11 +3,10 @@
 use super::alarms::ALARMS;
 use super::{Monitor, capacity, transport_counters};
 use crate::machine::of_store;
+use seedfast_core::__private::MetricWriter;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Replica, ReplicaStatus};
 use seedfast_kv::Store;
-use seedfast_node::__private::diagnostics::DiagnosticGauge;
-use std::fmt::Write;
 
 type GroupMetric = fn(&Replica<BoxedMachine>, &ReplicaStatus) -> u64;
 
@@ -57,35 +56,28 @@ impl Monitor {
     /// Appends the metrics in Prometheus's text format.
     pub(super) fn metrics(&self, text: &mut String) {
         for (name, help, value) in OF_A_GROUP {
-            heading(text, name, help);
+            let mut metric = begin(text, name, help);
             for replica in &self.replicas {
                 let Some(status) = replica.status() else { continue };
-                let label = replica.label().map_or(String::new(), |group| format!("{{group=\"{group}\"}}"));
-                let _ = writeln!(text, "seedfast_{name}{label} {}", value(&replica.get(), &status));
+                let group = replica.label().map(|group| ("group", group.to_string()));
+                metric.sample(group.as_slice(), value(&replica.get(), &status));
             }
         }
-        heading(text, "alarm", "Whether the alarm of this name is raised.");
+        let mut alarms = begin(text, "alarm", "Whether the alarm of this name is raised.");
         for replica in &self.replicas {
-            let group = replica.label().map_or(String::new(), |group| format!(",group=\"{group}\""));
             for (name, check) in ALARMS {
-                let is_raised = u8::from(check(replica).is_some());
-                let _ = writeln!(text, "seedfast_alarm{{name=\"{name}\"{group}}} {is_raised}");
+                let mut labels = vec![("name", name.to_string())];
+                labels.extend(replica.label().map(|group| ("group", group.to_string())));
+                alarms.sample(&labels, u8::from(check(replica).is_some()));
             }
         }
-        for samples in self.diagnostics.gauges().chunk_by(|one, other| one.name == other.name) {
-            heading(text, samples[0].name, samples[0].help);
-            for DiagnosticGauge { name, labels, value, .. } in samples {
-                let labels: Vec<_> =
-                    labels.iter().map(|(name, value)| format!("{name}=\"{value}\"")).collect();
-                let labels =
-                    if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
-                let _ = writeln!(text, "seedfast_{name}{labels} {value}");
+        for gauges in self.diagnostics.gauges().chunk_by(|one, other| one.name == other.name) {
+            let mut metric = begin(text, gauges[0].name, gauges[0].help);
+            for gauge in gauges {
+                metric.sample(&gauge.labels, gauge.value);
             }
         }
-        let mut metric = |name: &str, help: &str, value: u64| {
-            heading(text, name, help);
-            let _ = writeln!(text, "seedfast_{name} {value}");
-        };
+        let mut metric = |name: &str, help: &str, value: u64| begin(text, name, help).sample(&[], value);
         metric(
             "peers_heard",
             "Deprecated: use seedfast_peers_connected.",
@@ -106,7 +98,7 @@ impl Monitor {
     }
 }
 
-fn heading(text: &mut String, name: &str, help: &str) {
+fn begin<'a>(text: &'a mut String, name: &str, help: &str) -> MetricWriter<'a> {
     let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-    let _ = writeln!(text, "# HELP seedfast_{name} {help}\n# TYPE seedfast_{name} {kind}");
+    MetricWriter::begin(text, &format!("seedfast_{name}"), kind, help)
 }
