@@ -25,6 +25,8 @@ struct NodeSnapshots {
 #[derive(Clone, Debug)]
 pub struct RegularSnapshots {
     every: u64,
+    /// The slot that judges see as slot 0. Replicas count their multiples from the true one.
+    first_slot: u64,
     nodes: Vec<NodeSnapshots>,
 }
 
@@ -34,7 +36,12 @@ impl RegularSnapshots {
     pub fn of(schedule: &Schedule, config: &Config) -> Option<Self> {
         let is_calm = schedule.faults.iter().all(|timed| timed.fault == Fault::Heal);
         let nodes = vec![NodeSnapshots::default(); usize::from(schedule.nodes)];
-        is_calm.then_some(RegularSnapshots { every: config.snapshot_slots, nodes })
+        is_calm.then_some(RegularSnapshots { every: config.snapshot_slots, first_slot: 0, nodes })
+    }
+
+    /// Allows for a run that begins on [old devices](crate::old_device).
+    pub(crate) fn starting_at(self, first_slot: u64) -> Self {
+        RegularSnapshots { first_slot, ..self }
     }
 }
 
@@ -42,7 +49,9 @@ impl Oracle for RegularSnapshots {
     fn see(&mut self, by: By, step: &ProtocolStep<'_>) -> Verdict {
         let node = &mut self.nodes[by.index()];
         match *step {
-            ProtocolStep::Apply { slot, .. } if slot.next().0.is_multiple_of(self.every) => {
+            ProtocolStep::Apply { slot, .. }
+                if (self.first_slot + slot.next().0).is_multiple_of(self.every) =>
+            {
                 node.due.push(slot.next());
             }
             ProtocolStep::Snapshot { slot, .. } => {
@@ -92,6 +101,15 @@ mod tests {
         assert_holds(&mut oracle, &[at(1).snapshot(2, 1)]);
         assert_holds(&mut oracle, &applied(9));
         assert_holds(&mut oracle, &[at(1).snapshot(2, 1), at(1).snapshot(9, 1)]);
+    }
+
+    #[test]
+    fn multiples_count_from_the_true_first_slot() {
+        let mut story = applied(3);
+        story.push(at(1).snapshot(3, 1));
+        story.extend([at(1).apply(3, 7, 1, &[]), at(1).apply(4, 7, 1, &[]), at(1).snapshot(5, 1)]);
+        assert_holds(&mut oracle().starting_at(101), &story);
+        assert_breaks(&mut oracle().starting_at(100), "I32", &story);
     }
 
     #[test]

@@ -182,7 +182,8 @@ impl PaxosScene {
             held: LogSizes::new(nodes, config.log_bytes, config.tail_slots),
             calm,
             leases: ExclusiveLeases::of(schedule),
-            regular: RegularSnapshots::of(schedule, &config),
+            regular: RegularSnapshots::of(schedule, &config)
+                .map(|judge| judge.starting_at(workload.first_slot)),
             transfers: Transfers::of(schedule, &config).filter(|_| workload.stray == 0),
             rested: IdleMarks::of(schedule, &config),
             addresses: AddressBook::of(nodes, config.voters.len()),
