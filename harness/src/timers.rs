@@ -154,6 +154,16 @@ impl TimerProfile {
         profile
     }
 
+    /// Describes timers that are known without a run, each by its id and its length. None of them may back off without a bound.
+    pub fn declared(timeout: (u16, Nanos), others: &[(u16, Nanos)]) -> Self {
+        let mut profile = TimerProfile { classes: Vec::new(), may_back_off: false };
+        profile.add(Some(timeout.1), TimerPurpose::Timeout, Some(timeout.0));
+        for &(id, length) in others {
+            profile.add(Some(length), TimerPurpose::Action, Some(id));
+        }
+        profile
+    }
+
     fn add(&mut self, length: Option<Nanos>, purpose: TimerPurpose, id: Option<u16>) {
         let Some(length) = length else { return };
         match self.classes.iter_mut().find(|class| class.length == length) {

@@ -3,6 +3,7 @@
 use seedfast_core::paxos::{Config, NEWEST_VERSION};
 use seedfast_core::{GroupId, PeerSet};
 use seedfast_kv::Limits;
+use seedfast_sim::__private::PlanKey;
 use std::collections::BTreeMap;
 
 const MICRO: u64 = 1_000;
@@ -23,6 +24,12 @@ pub struct Setting {
     pub before: Option<u64>,
     /// The description of the setting.
     pub about: &'static str,
+}
+
+/// Whether a plan may have a number: a setting, or the name of its kind of seed.
+fn is_known(name: &str) -> bool {
+    SETTINGS.iter().any(|setting| setting.name == name)
+        || matches!(PlanKey::named(name), PlanKey::SeedKind(_))
 }
 
 macro_rules! settings {
@@ -61,7 +68,7 @@ macro_rules! settings {
             /// # Errors
             /// The first number that is unknown, missing or out of range, in one sentence.
             pub fn from_plan(plan: &BTreeMap<String, u64>) -> Result<Self, String> {
-                if let Some(unknown) = plan.keys().find(|key| SETTINGS.iter().all(|known| known.name != *key)) {
+                if let Some(unknown) = plan.keys().find(|key| !is_known(key)) {
                     return Err(format!("the workload has no number called `{unknown}`"));
                 }
                 let read = |setting: &Setting| match plan.get(setting.name).or(setting.before.as_ref()) {

@@ -7,6 +7,7 @@ use seedfast_scenarios::library::{
     ALL, EVERYTHING, FULL_DISK, NO_GOOD_COPY, PARTIAL_FAILURE, RDMA, RECONFIGURATION, SNAPSHOTS, STANDARD,
 };
 use seedfast_scenarios::transport::TRANSPORT;
+use seedfast_sim::__private::RunPlan;
 use seedfast_sim::{NoTrace, Plan, Scenario, World};
 
 #[test]
@@ -61,7 +62,9 @@ fn collecting_events_does_not_change_the_run() {
 fn nearly_every_seed_of_everything_has_a_crash_a_partition_and_a_leader_change() {
     let mut world = World::new();
     // One or two replicas cannot be partitioned so that a quorum continues.
-    let seeds: Vec<u64> = (0..300).filter(|seed| EVERYTHING.plan(*seed).schedule.nodes > 2).collect();
+    // A seed from the table of kinds has only the faults of its kind.
+    let is_judged = |plan: RunPlan| plan.schedule().nodes > 2 && plan.seed_kind().is_none();
+    let seeds: Vec<u64> = (0..300).filter(|seed| is_judged(EVERYTHING.plan_typed(*seed))).collect();
     let is_full = |seed: &&u64| Efficacy::of(&run(&mut world, &EVERYTHING, **seed)).is_full();
     let full = seeds.iter().filter(is_full).count();
     assert!(full * 100 >= seeds.len() * 95, "{full} of {}", seeds.len());

@@ -11,5 +11,6 @@ mod rdma;
 mod recording;
 mod releases;
 mod replicated;
+mod shared;
 mod story_api;
 mod toy;

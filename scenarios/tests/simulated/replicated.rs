@@ -1,6 +1,7 @@
 //! A user's machine in the scene of the store: its limits, chunked snapshots, and the judges of the whole cluster.
 
 use crate::common::run;
+use crate::shared::{early_elections, traces, triggered_faults};
 use seedfast_core::WallTime;
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::{Chunk, ChunkedMachine, CommandSupport, StateMachine};
@@ -72,6 +73,13 @@ fn the_faults_take_effect() {
     ] {
         assert!(reached.contains(effect), "{effect} is not among {reached:?}");
     }
+}
+
+#[test]
+fn a_machine_gets_triggers_and_early_timers() {
+    let machine = chain::<8>(8);
+    assert!(traces(&machine, "triggered crashes").iter().all(|trace| triggered_faults(trace) > 0));
+    assert!(traces(&machine, "early timers").iter().all(|trace| early_elections(trace) > 0));
 }
 
 #[test]

@@ -9,12 +9,14 @@
 //! of the leader and of the members; leases; one-sided accepts over RDMA; old builds and upgrades; a second group.
 //! In a few runs a minority stays impaired after all other faults have ended,
 //! and clients continue: see `partial-failure`.
+//!
+//! One seed in seven has the same clusters and features, but the faults of a user's protocol instead (`sampler/shared.rs`).
 
 use super::Mix;
 use crate::sampler::clients::{clients, many_sessions};
 use crate::sampler::{
     Draw, Draws, Family, MILLI, SECOND, Sketch, age, bounds, cost, environment, faults, features, impaired,
-    media, operator, rdma, space,
+    media, operator, rdma, shared, space,
 };
 use crate::{groups, strange};
 use seedfast_sim::{Fault, Nanos, Plan};
@@ -45,32 +47,46 @@ fn size(draw: &mut Draw) -> u8 {
     }
 }
 
+/// A function that adds the faults and the operator's requests of a run.
+type Disturbance = fn(Sketch, &Draws) -> Sketch;
+
 fn plan(seed: u64) -> Plan {
     // The seeds with one-sided accepts have the same remainder, so that `--shard 3/4` selects them.
-    crossed(seed, seed % 4 == 2)
+    let has_regions = seed % 4 == 2;
+    if shared::takes(seed) {
+        return shared::plan(crossed(seed, has_regions, with_operator), seed, groups::plan);
+    }
+    groups::plan(crossed(seed, has_regions, with_faults))
 }
 
 pub(super) fn with_regions(seed: u64) -> Plan {
-    crossed(seed, true)
+    let has_regions = true;
+    groups::plan(crossed(seed, has_regions, with_faults))
 }
 
-fn crossed(seed: u64, has_regions: bool) -> Plan {
+fn crossed(seed: u64, has_regions: bool, disturb: Disturbance) -> Sketch {
     let draws = Draws::new("everything", seed);
     let mut sketch = cluster(&draws, 0);
     // These features come before the faults, because the duration of a run with an impairment depends on them.
     features::enlarge(&mut sketch, &draws, has_regions);
-    let mut sketch = with_faults(sketch, &draws);
+    let mut sketch = disturb(sketch, &draws);
     if has_regions {
         rdma::regions(&mut sketch, &mut draws.of("rdma"));
     }
     features::cross(&mut sketch, &draws, DRIFT / 1_000 + 1_000);
-    groups::plan(sketch)
+    sketch
 }
 
 /// Draws a run whose batches, devices and deadlines allow for commands of at least `longest` bytes.
 pub(crate) fn sketch(seed: u64, longest: u64) -> Sketch {
     let draws = Draws::new("everything", seed);
     with_faults(cluster(&draws, longest), &draws)
+}
+
+/// Draws a run like [`sketch`], but without the faults that [`shared::plan`] replaces.
+pub(crate) fn sketch_for_shared_faults(seed: u64, longest: u64) -> Sketch {
+    let draws = Draws::new("everything", seed);
+    with_operator(cluster(&draws, longest), &draws)
 }
 
 fn cluster(draws: &Draws, longest: u64) -> Sketch {
@@ -164,6 +180,24 @@ fn with_faults(mut sketch: Sketch, draws: &Draws) -> Sketch {
     // A clock that stops breaks every bound of its drift.
     let mut draw = draws.of("leases");
     if draw.percent(25) && !sketch.faults.iter().any(|timed| matches!(timed.fault, Fault::Freeze { .. })) {
+        operator::leases(&mut sketch, &mut draw, DRIFT / 1_000 + 1_000);
+        operator::restarts_without_leases(&mut sketch, &mut draws.of("restarts without leases"));
+    }
+    cost::bound_copies(&mut sketch);
+    sketch
+}
+
+/// Draws what an operator does and configures, so that triggers also interrupt transfers and changes of the members.
+fn with_operator(mut sketch: Sketch, draws: &Draws) -> Sketch {
+    let when = 500 * MILLI..sketch.heal - 400 * MILLI;
+    let mut draw = draws.of("operator");
+    if draw.percent(30) {
+        sketch.several(&mut draw, 1..=3, operator::steer, &when);
+    }
+    operator::reset(&mut sketch);
+    changes_of_members(&mut sketch, &mut draws.of("members"), &when);
+    let mut draw = draws.of("leases");
+    if draw.percent(25) {
         operator::leases(&mut sketch, &mut draw, DRIFT / 1_000 + 1_000);
         operator::restarts_without_leases(&mut sketch, &mut draws.of("restarts without leases"));
     }

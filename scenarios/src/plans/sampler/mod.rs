@@ -2,6 +2,7 @@
 //!
 //! - [`Sketch`] collects a plan; [`faults`] and [`media`] draw faults
 //! - [`bounds`] draws the bounds of replicas and of the store, [`age`] how long the cluster has served
+//! - `shared` draws faults from the table that the seeds of a user's protocol have
 
 pub mod age;
 pub mod bounds;
@@ -14,6 +15,7 @@ pub mod impaired;
 pub mod media;
 pub mod operator;
 pub mod rdma;
+pub(crate) mod shared;
 pub(crate) mod space;
 
 pub use seedfast_harness::sampler::{Draw, Draws, MICRO, MILLI, SECOND, environment, generic};

@@ -7,6 +7,7 @@ pub(crate) mod checked;
 
 use crate::library::everything;
 use crate::paxos_scene::PaxosScene;
+use crate::sampler::{Sketch, shared};
 use crate::story::{Story, StorySettings};
 use crate::workload;
 use seedfast_core::machine::{BoxedMachine, Buffered, ChunkedMachine, StateMachine};
@@ -141,13 +142,15 @@ impl<M> Scenario for Replicated<M> {
     }
 
     fn plan(&self, seed: u64) -> Plan {
-        let mut sketch = everything::sketch(seed, LONGEST_REQUEST as u64);
+        let is_shared = shared::takes(seed);
+        let draw = if is_shared { everything::sketch_for_shared_faults } else { everything::sketch };
+        let mut sketch = draw(seed, LONGEST_REQUEST as u64);
         let mut initial = Vec::new();
         self.machine.initial().snapshot(&mut initial);
         if initial.len() > LONGEST_ON_OLD_DEVICE {
             sketch.workload.first_slot = 0;
         }
-        sketch.plan()
+        if is_shared { shared::plan(sketch, seed, Sketch::plan) } else { sketch.plan() }
     }
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
