@@ -50,11 +50,17 @@ impl Flavor for VecFlavor<'_> {
 /// If postcard cannot encode the type, such as one with `#[serde(flatten)]`.
 pub fn encode(value: &impl Serialize, mut buffer: BufferMut) -> Buffer {
     let bytes = &mut *buffer;
+    append_encoded(value, bytes);
+    bytes.extend_from_slice(&xxh3_64(bytes).to_le_bytes());
+    buffer.freeze()
+}
+
+/// Appends `value` without a checksum.
+#[inline]
+pub(crate) fn append_encoded(value: &impl Serialize, bytes: &mut Vec<u8>) {
     if postcard::serialize_with_flavor(value, VecFlavor(bytes)).is_err() {
         unsupported(type_name_of_val(value));
     }
-    bytes.extend_from_slice(&xxh3_64(bytes).to_le_bytes());
-    buffer.freeze()
 }
 
 /// Returns the number of bytes that [`encode`] writes for `value`, without writing them. Limits apply to this length.

@@ -1,13 +1,16 @@
-//! Messages and responses that are encoded in one turn and sent in a later one, for which an outbox is enough.
+//! Messages, responses and steps that are encoded in one turn and sent in a later one, for which an outbox is enough.
 
+use crate::steps::{STEP, encode_step};
 use crate::{Context, ReplyTo, TypedProcess, encode};
 use seedfast_boundary::{Buffer, ConnectionId, GroupId, Kind, NodeId, Outbox, Output, PeerSet};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt::Debug;
 
 /// Marks a prepared message of a node to itself. It never leaves the turn.
 pub(crate) const TO_ITSELF: GroupId = GroupId(u32::from_le_bytes(*b"SELF"));
 
-/// An encoded message or response.
+/// An encoded message, response or step.
 pub struct PreparedOutput {
     destination: PreparedDestination,
     bytes: Buffer,
@@ -16,6 +19,7 @@ pub struct PreparedOutput {
 enum PreparedDestination {
     Node(NodeId, Kind, GroupId),
     Client(ConnectionId),
+    Specification,
 }
 
 impl PreparedOutput {
@@ -33,6 +37,24 @@ impl PreparedOutput {
         PreparedOutput { destination: PreparedDestination::Client(connection), bytes }
     }
 
+    /// Prepares what [`Context::step`] would report. Returns `None` in production.
+    pub fn step<T: Serialize + DeserializeOwned + Debug>(
+        step: impl FnOnce() -> T,
+        out: &mut Outbox,
+    ) -> Option<Self> {
+        // Only a build with the simulator has the feature. A real node also observes, in order to log its lines.
+        if !cfg!(feature = "json") || !out.observing() {
+            return None;
+        }
+        let bytes = encode_step(&step(), out);
+        Some(PreparedOutput { destination: PreparedDestination::Specification, bytes })
+    }
+
+    /// Whether it is a step.
+    pub fn is_step(&self) -> bool {
+        matches!(self.destination, PreparedDestination::Specification)
+    }
+
     /// Returns its length in bytes.
     pub fn size(&self) -> usize {
         self.bytes.len()
@@ -43,6 +65,7 @@ impl PreparedOutput {
         match self.destination {
             PreparedDestination::Node(to, kind, group) => out.send(PeerSet::one(to), kind, group, self.bytes),
             PreparedDestination::Client(connection) => out.respond(connection, self.bytes),
+            PreparedDestination::Specification => out.push(Output::Observe { kind: STEP, bytes: self.bytes }),
         }
     }
 }

@@ -1,10 +1,13 @@
-//! The messages and responses that wait until the log is durable.
+//! The messages, responses and steps that wait until the log is durable.
 
 use super::{LogPhase, TypedLog};
 use seedfast_boundary::{NodeId, Outbox};
 use seedfast_typed::__private::PreparedOutput;
 use seedfast_typed::{Context, ReplyTo, TypedProcess, TypedService};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::collections::VecDeque;
+use std::fmt::Debug;
 
 /// Maximum number and total length of the outputs that wait for a stalled device.
 const MAX_OUTPUTS: usize = 65_536;
@@ -14,13 +17,18 @@ const MAX_BYTES: usize = 64 << 20;
 pub(super) struct HeldForLog {
     /// Each output, after the number up to which the log has to be durable.
     queue: VecDeque<(u64, PreparedOutput)>,
+    /// The number and the total length of those that are no steps. Production has no steps, so they must take no room.
+    count: usize,
     bytes: usize,
 }
 
 impl HeldForLog {
     pub(super) fn release(&mut self, durable: u64, out: &mut Outbox) {
         while let Some((_, output)) = self.queue.pop_front_if(|(awaited, _)| *awaited <= durable) {
-            self.bytes -= output.size();
+            if !output.is_step() {
+                self.count -= 1;
+                self.bytes -= output.size();
+            }
             output.send(out);
         }
     }
@@ -51,6 +59,18 @@ impl<R, S> TypedLog<R, S> {
         self.hold(PreparedOutput::response(reply, response, cx.out), cx.out)
     }
 
+    /// Like [`send_when_durable`](Self::send_when_durable), for a [step](Context::step) that is true only once the log
+    /// is durable, such as a vote. It keeps its place among the held messages, and a crash discards it with them.
+    pub fn step_when_durable<P: TypedProcess, T: Serialize + DeserializeOwned + Debug>(
+        &mut self,
+        step: impl FnOnce() -> T,
+        cx: &mut Context<'_, P>,
+    ) {
+        if let Some(step) = PreparedOutput::step(step, cx.out) {
+            self.hold(step, cx.out);
+        }
+    }
+
     fn hold(&mut self, output: PreparedOutput, out: &mut Outbox) -> bool {
         if matches!(self.phase, LogPhase::Halted) {
             return false;
@@ -59,11 +79,14 @@ impl<R, S> TypedLog<R, S> {
             output.send(out);
             return true;
         }
-        let fits = self.held.queue.len() < MAX_OUTPUTS && self.held.bytes + output.size() <= MAX_BYTES;
-        if fits {
+        if !output.is_step() {
+            if self.held.count >= MAX_OUTPUTS || self.held.bytes + output.size() > MAX_BYTES {
+                return false;
+            }
+            self.held.count += 1;
             self.held.bytes += output.size();
-            self.held.queue.push_back((self.appended, output));
         }
-        fits
+        self.held.queue.push_back((self.appended, output));
+        true
     }
 }

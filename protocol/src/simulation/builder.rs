@@ -3,7 +3,7 @@
 use super::clients::ProtocolClients;
 use super::judges::{CheckedWhen, NodesJudge};
 use super::{ClientWorkload, ClientsSpec, CostBudget, DirectedTest, IntoVerdict, StateJudge, nanos};
-use crate::Protocol;
+use crate::{Protocol, Specification};
 use seedfast_boundary::Media;
 use seedfast_harness::judges::{Eventually, Judged, Judges, RunLog};
 use seedfast_harness::rules::{FaultRole, FaultRule};
@@ -72,6 +72,26 @@ impl<S: TypedService> Protocol<S> {
     ) -> Self {
         self.simulation.has_own_judge = true;
         self.add_judge(name, judge)
+    }
+
+    /// Checks every step that the nodes report with `cx.step` and that has the type of this specification.
+    ///
+    /// # Panics
+    /// If the protocol already has a specification of this name, or for steps of this name.
+    #[track_caller]
+    pub fn specification(mut self, specification: impl Specification) -> Self {
+        self.simulation.specifications.add(specification);
+        self
+    }
+
+    /// Turns off a rule of the [specification](Self::specification) that was added last, for a variant of its algorithm.
+    ///
+    /// # Panics
+    /// If that specification has no such rule.
+    #[track_caller]
+    pub fn without_rule(mut self, rule: &str) -> Self {
+        self.simulation.specifications.turn_off(rule);
+        self
     }
 
     fn add_judge<J: StateJudge>(

@@ -2,6 +2,7 @@
 
 use super::ClusterState;
 use super::host::LibraryHost;
+use super::steps::SpecificationSet;
 use seedfast_boundary::{Instant, NodeId, Now, PeerSet};
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
@@ -149,6 +150,24 @@ impl StateJudge for NodesJudge {
 }
 
 pub(super) type JudgeFactory = Arc<dyn Fn() -> Box<dyn StateJudge> + Send + Sync>;
+
+/// The judges of the states, events and steps of one run.
+#[derive(Default)]
+pub(super) struct RunningJudges {
+    pub(super) of_states: Vec<RunningJudge>,
+    pub(super) specifications: SpecificationSet,
+}
+
+impl RunningJudges {
+    pub(super) fn is_empty(&self) -> bool {
+        self.of_states.is_empty() && self.specifications.is_empty()
+    }
+
+    pub(super) fn evidence(&self, evidence: &mut Evidence) {
+        self.of_states.iter().for_each(|judge| judge.evidence(evidence));
+        self.specifications.evidence(evidence);
+    }
+}
 
 /// A judge in one run.
 pub(super) struct RunningJudge {

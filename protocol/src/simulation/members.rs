@@ -26,6 +26,10 @@ impl DecidedMembers {
         DecidedMembers { present: founders, ever: founders, versions, reported: vec![0; nodes], may_change }
     }
 
+    pub(super) fn founders(&self) -> PeerSet {
+        self.versions[&0]
+    }
+
     /// Returns the founders and the spares.
     pub(super) fn all_nodes(&self) -> PeerSet {
         PeerSet::first(self.reported.len())

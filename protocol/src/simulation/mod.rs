@@ -24,6 +24,7 @@ mod scene;
 mod settings;
 mod sizes;
 mod slow_settings;
+mod steps;
 mod verdict;
 mod watched;
 mod workload;
@@ -93,6 +94,7 @@ pub(crate) struct SimulationSpec {
     operator: Option<operator::OperatorSpec>,
     restored: Vec<operator::RestoredCondition>,
     judges: Vec<(&'static str, JudgeFactory)>,
+    specifications: steps::SpecificationSet,
     max_message_delays: Vec<std::time::Duration>,
     /// `None` derives it from the timers, and from the timeout of the clients.
     recovery: Option<Nanos>,
@@ -124,6 +126,7 @@ impl SimulationSpec {
             operator: None,
             restored: Vec::new(),
             judges: Vec::new(),
+            specifications: steps::SpecificationSet::default(),
             max_message_delays: Vec::new(),
             recovery: None,
             device_size: None,

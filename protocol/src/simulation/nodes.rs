@@ -5,17 +5,21 @@ use super::directed::ScriptInbox;
 use super::export::EventExport;
 use super::full_stack::InnerTurns;
 use super::host::LibraryHost;
-use super::judges::RunningJudge;
+use super::judges::RunningJudges;
 use super::members::DecidedMembers;
 use super::sizes::SizeMeter;
 use crate::definition::InspectableProcess;
 use crate::log::DamageFilter;
+use crate::specification::StepOrigin;
 use crate::stack::book::ClusterBook;
 use crate::stack::lineage::ClusterLineage;
 use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, Now, ObservationKind, Output, PeerSet};
+use seedfast_boundary::{
+    Buffer, Geometry, Incarnation, Instant, NodeId, Now, ObservationKind, Output, PeerSet,
+};
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::Damage;
+use seedfast_typed::__private::STEP;
 use seedfast_typed::TypedProcess;
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::BTreeSet;
@@ -100,7 +104,7 @@ pub(super) struct RunningNodes {
     pub(super) slots: Vec<NodeSlot>,
     pub(super) host: Rc<LibraryHost>,
     pub(super) decided: RefCell<DecidedMembers>,
-    pub(super) judges: RefCell<Vec<RunningJudge>>,
+    pub(super) judges: RefCell<RunningJudges>,
     pub(super) arrivals: RequestArrivals,
     pub(super) sizes: Rc<RefCell<SizeMeter>>,
     /// The limit of messages, if the seed has a small one.
@@ -120,7 +124,7 @@ impl RunningNodes {
     pub(super) fn new(
         decided: DecidedMembers,
         geometry: &Geometry,
-        judges: Vec<RunningJudge>,
+        judges: RunningJudges,
         message_limit: Option<u32>,
         host: Rc<LibraryHost>,
     ) -> Self {
@@ -255,7 +259,7 @@ impl RunningNodes {
             members: self.members(),
             was_read,
         };
-        let mut judges = self.judges.borrow_mut();
+        let judges = &mut self.judges.borrow_mut().of_states;
         if let Some(failure) =
             judges.iter_mut().find_map(|judge| judge.check(was_read, |judge| judge.observe(&event)))
         {
@@ -263,8 +267,25 @@ impl RunningNodes {
         }
     }
 
+    pub(super) fn judge_step(&self, at: Instant, node: NodeId, bytes: &[u8]) {
+        // A specification has not applied the step that it rejected, so its state no longer fits the later ones.
+        if self.failure.get().is_some() {
+            return;
+        }
+        let origin = StepOrigin {
+            node,
+            at,
+            incarnation: Incarnation(self.slot(node).record.borrow().incarnation),
+            founders: self.decided.borrow().founders(),
+            members: self.members(),
+        };
+        if let Some(failure) = self.judges.borrow_mut().specifications.judge(origin, bytes) {
+            self.fail(node, failure);
+        }
+    }
+
     pub(super) fn judge_turn(&self, node: NodeId) {
-        let mut judges = self.judges.borrow_mut();
+        let judges = &mut self.judges.borrow_mut().of_states;
         if judges.is_empty() {
             return;
         }
@@ -286,6 +307,9 @@ impl RunningNodes {
             match output {
                 Output::Observe { kind: TYPED_EVENT, bytes } => {
                     self.judge_event(self.inner.borrow().now, node, bytes)
+                }
+                Output::Observe { kind: STEP, bytes } => {
+                    self.judge_step(self.inner.borrow().now, node, bytes)
                 }
                 Output::Halt { .. } => return self.stop(node),
                 _ => {}

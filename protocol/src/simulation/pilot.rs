@@ -65,6 +65,7 @@ impl ProtocolPlanner<'_> {
     fn pilot_trace(mut self, isolated_at: Option<Nanos>) -> Vec<u8> {
         let spec = self.simulation.to_mut();
         spec.judges.clear();
+        spec.specifications = Default::default();
         spec.processes.judges = Default::default();
         let nodes = self.usual_size();
 

@@ -5,7 +5,7 @@ use super::costs::CostJudge;
 use super::directed::ScriptInbox;
 use super::full_stack::{ClientLinks, WITH_PARKING};
 use super::host::LibraryHost;
-use super::judges::RunningJudge;
+use super::judges::{RunningJudge, RunningJudges};
 use super::members::DecidedMembers;
 use super::messaging::{SHORTEST_LINK_TIMEOUT, faulty_link_timeout};
 use super::nodes::RunningNodes;
@@ -217,7 +217,10 @@ impl ProtocolPlanner<'_> {
         observer.grace = phases.grace;
         let (nodes, founders) = (PeerSet::first(all.into()), PeerSet::first(founders.into()));
 
-        let judges = spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect();
+        let judges = RunningJudges {
+            of_states: spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect(),
+            specifications: spec.specifications.clone(),
+        };
         let running = Rc::new(RunningNodes::new(
             DecidedMembers::new(founders, nodes.len(), self.definition.changes_members),
             &self.simulated_geometry(plan),

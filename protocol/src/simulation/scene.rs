@@ -24,7 +24,7 @@ use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, Formatted, Nanos, Progress, Scene, Seen, Violation,
 };
-use seedfast_typed::__private::LINK_TIMEOUT;
+use seedfast_typed::__private::{LINK_TIMEOUT, STEP};
 use std::rc::Rc;
 
 /// Returns the step by which a run is extended while its clients or its judges are not done.
@@ -119,6 +119,7 @@ impl Scene for ProtocolScene {
 
     fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
         self.excuse_impaired();
+        self.running.judges.borrow_mut().specifications.lose_data(node);
         if self.operated.as_ref().is_some_and(|cluster| cluster.origin(node) == NodeOrigin::LostData) {
             self.running.replace_disk(node, &lost[0]);
             return self.devices(node);
@@ -168,7 +169,7 @@ impl Scene for ProtocolScene {
         if let Some(export) = self.running.export.get() {
             export.borrow_mut().observe(seen);
         }
-        if seen.kind != TYPED_EVENT {
+        if !matches!(seen.kind, TYPED_EVENT | STEP) {
             if self.has_line_judges && (self.operated.is_some() || self.definition.changes_members) {
                 self.excuse_impaired();
             }
@@ -177,7 +178,10 @@ impl Scene for ProtocolScene {
             return FailureRecord::verdict(&self.failures);
         }
         if !self.is_full_stack() {
-            self.running.judge_event(seen.at, seen.node, seen.bytes);
+            match seen.kind {
+                STEP => self.running.judge_step(seen.at, seen.node, seen.bytes),
+                _ => self.running.judge_event(seen.at, seen.node, seen.bytes),
+            }
         }
         self.verdict_of_turns()
     }
@@ -343,7 +347,7 @@ impl Scene for ProtocolScene {
 
     fn evidence(&self, _: Instant, evidence: &mut Evidence) {
         let judges = self.running.judges.borrow();
-        judges.iter().for_each(|judge| judge.evidence(evidence));
+        judges.evidence(evidence);
         if !self.has_small_limits {
             self.running.sizes.borrow().evidence(evidence);
         }

@@ -58,6 +58,7 @@ impl ProtocolScene {
             .running
             .judges
             .borrow_mut()
+            .of_states
             .iter_mut()
             .find_map(|judge| judge.check(&state.was_read, |judge| judge.converged(&state)))?;
         let calm =

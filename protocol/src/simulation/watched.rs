@@ -3,6 +3,7 @@
 use super::monitoring::SimulatedScrapes;
 use super::nodes::{NodePhase, RunningNodes};
 use super::operator::turn_on_new_disk;
+use super::steps::put_steps_first;
 use crate::definition::InspectableProcess;
 use crate::log::is_write;
 use seedfast_boundary::__private::{HostNote, with_notes};
@@ -105,7 +106,8 @@ impl Process for WatchedProcess {
                 self.nodes.fail(self.node, failure);
             }
         }
-        let Some(outputs @ [_, ..]) = out.outputs().get(first..) else { return };
+        let Some(outputs @ [_, ..]) = out.outputs_mut().get_mut(first..) else { return };
+        put_steps_first(outputs);
         record.damage_filter.after_turn(outputs);
         for output in outputs {
             match output {

@@ -1,0 +1,133 @@
+//! Specifications, which judge each step of an algorithm by named rules (`docs/protocols/specifications.md`).
+//!
+//! A forbidden step comes long before a symptom that a client sees, and most unsafe states heal without one. Nodes report
+//! their steps with `cx.step` and [`TypedLog::step_when_durable`](crate::TypedLog::step_when_durable). Nothing here
+//! needs the feature `sim`, except for adding a specification to a `Protocol`.
+
+use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt::{self, Debug, Display};
+
+/// A state machine that takes the steps of all nodes in the order of true time, and rejects those that the algorithm
+/// forbids. Each run gets a clone, whose state outlasts the crashes of nodes.
+pub trait Specification: Clone + Send + Sync + 'static {
+    /// What nodes pass to `cx.step`: an enum or a struct. Steps find their specification by serde's name of this type.
+    type Step: Serialize + DeserializeOwned + Debug + 'static;
+
+    /// The name in reports and in the kinds of failures, such as "Raft".
+    const NAME: &'static str;
+
+    /// The names of all rules, so that a report can list those that were never checked.
+    const RULES: &'static [&'static str];
+
+    /// Checks a step of [`rules.node()`](RuleChecker::node), and applies it to the state.
+    ///
+    /// # Errors
+    /// The first rule that the step breaks, from [`RuleChecker::require`].
+    fn step(&mut self, step: Self::Step, rules: &mut RuleChecker<'_>) -> Result<(), BrokenRule>;
+
+    /// Notes that the device of a node was replaced by an empty one.
+    fn lose_data(&mut self, _node: NodeId) {}
+}
+
+/// Where and when a step was taken.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StepOrigin {
+    pub(crate) node: NodeId,
+    pub(crate) at: Instant,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) founders: PeerSet,
+    pub(crate) members: PeerSet,
+}
+
+/// One rule of a specification in one run.
+#[derive(Clone, Debug)]
+pub(crate) struct RuleTally {
+    pub(crate) name: &'static str,
+    pub(crate) is_on: bool,
+    pub(crate) checks: u64,
+}
+
+impl RuleTally {
+    /// Returns the rules of a specification, all turned on.
+    pub(crate) fn all_of<S: Specification>() -> Vec<RuleTally> {
+        S::RULES.iter().map(|name| RuleTally { name, is_on: true, checks: 0 }).collect()
+    }
+}
+
+/// Checks the rules of one step, and knows where and when it was taken.
+#[derive(Debug)]
+pub struct RuleChecker<'a> {
+    pub(crate) origin: StepOrigin,
+    pub(crate) rules: &'a mut [RuleTally],
+}
+
+impl RuleChecker<'_> {
+    /// Returns the node that takes the step.
+    pub fn node(&self) -> NodeId {
+        self.origin.node
+    }
+
+    /// Returns the true time, which no node can read.
+    pub fn at(&self) -> Instant {
+        self.origin.at
+    }
+
+    /// Returns the incarnation of the node. It grows with each restart, also across the loss of a disk.
+    pub fn incarnation(&self) -> Incarnation {
+        self.origin.incarnation
+    }
+
+    /// Returns the members with which the cluster began.
+    pub fn founders(&self) -> PeerSet {
+        self.origin.founders
+    }
+
+    /// Returns the members of the highest version that any node has passed to `cx.set_members`, or else the founders.
+    pub fn members(&self) -> PeerSet {
+        self.origin.members
+    }
+
+    /// Counts a check of `rule`. `describe` is called only if the rule is broken, and says what is wrong.
+    ///
+    /// # Errors
+    /// If `holds` is false, unless the rule is turned off.
+    ///
+    /// # Panics
+    /// If `rule` is not in [`Specification::RULES`].
+    #[track_caller]
+    pub fn require(
+        &mut self,
+        rule: &str,
+        holds: bool,
+        describe: impl FnOnce() -> String,
+    ) -> Result<(), BrokenRule> {
+        let tally = self.count(rule);
+        if holds || !tally.is_on { Ok(()) } else { Err(BrokenRule { rule: tally.name, what: describe() }) }
+    }
+
+    #[track_caller]
+    fn count(&mut self, rule: &str) -> &RuleTally {
+        let Some(tally) = self.rules.iter_mut().find(|tally| tally.name == rule) else {
+            panic!("the specification requires the rule `{rule}`, which it does not list: add it to `RULES`");
+        };
+        tally.checks += 1;
+        tally
+    }
+}
+
+/// A rule that a step has broken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BrokenRule {
+    pub(crate) rule: &'static str,
+    pub(crate) what: String,
+}
+
+impl Display for BrokenRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.rule, self.what)
+    }
+}
+
+impl std::error::Error for BrokenRule {}
