@@ -45,7 +45,8 @@ function momentLine(run, moment) {
   let line = brief(run.text(record));
   const observed = [];
   for (const member of run.members.of(moment)) {
-    if (run.stepOf.has(member) || run.code(member) === 'log') observed.push(brief(run.text(member)).replace(/^(observe|log) /, ''));
+    const isStep = run.stepOf.has(member) || /^\s*step /.test(run.text(member));
+    if (isStep || run.code(member) === 'log') observed.push(brief(run.text(member)).replace(/^(observe|log) /, ''));
   }
   if (observed.length) line += ` → ${observed.join('; ')}`;
   return line;

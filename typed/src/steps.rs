@@ -7,9 +7,9 @@ use crate::encoding::append_encoded;
 use crate::prepared::PreparedOutput;
 use crate::{Context, TypedProcess};
 use seedfast_boundary::{Buffer, ObservationKind, Outbox};
-use serde::de::{self, DeserializeOwned, Visitor};
+use serde::de::{DeserializeOwned, Visitor};
 use serde::{Deserializer, Serialize, forward_to_deserialize_any};
-use std::fmt::{self, Debug, Display};
+use std::fmt::Debug;
 
 /// The kind of the observation that carries a step.
 pub const STEP: ObservationKind = ObservationKind(250);
@@ -47,41 +47,29 @@ pub fn decode_step<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
 
 /// Returns the name that serde has for an enum or a struct. It is empty for other types, such as tuples.
 pub fn step_type_name<T: DeserializeOwned>() -> &'static str {
-    T::deserialize(TypeNameProbe("")).err().map_or("", |probe| probe.0)
+    let mut name = "";
+    _ = T::deserialize(TypeNameProbe(&mut name));
+    name
 }
 
-/// A deserializer that fails at once. It is also its own error, which has the name of the type that was asked for.
-#[derive(Debug)]
-struct TypeNameProbe(&'static str);
-
-impl Display for TypeNameProbe {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.0)
-    }
-}
-
-impl std::error::Error for TypeNameProbe {}
-
-impl de::Error for TypeNameProbe {
-    fn custom<T: Display>(_: T) -> Self {
-        TypeNameProbe("")
-    }
-}
+/// A deserializer that stores the name of the type that is asked for, and fails.
+struct TypeNameProbe<'a>(&'a mut &'static str);
 
 /// Defines the methods that get a name, each with the types of its further arguments.
 macro_rules! fail_with_name {
     ($($method:ident($($argument:ty),*))*) => {$(
-        fn $method<V: Visitor<'de>>(self, name: &'static str, $(_: $argument,)* _: V) -> Result<V::Value, Self> {
-            Err(TypeNameProbe(name))
+        fn $method<V: Visitor<'de>>(self, name: &'static str, $(_: $argument,)* _: V) -> postcard::Result<V::Value> {
+            *self.0 = name;
+            Err(postcard::Error::WontImplement)
         }
     )*};
 }
 
-impl<'de> Deserializer<'de> for TypeNameProbe {
-    type Error = Self;
+impl<'de> Deserializer<'de> for TypeNameProbe<'_> {
+    type Error = postcard::Error;
 
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Self> {
-        Err(self)
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> postcard::Result<V::Value> {
+        Err(postcard::Error::WontImplement)
     }
 
     fail_with_name! {

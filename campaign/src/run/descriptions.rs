@@ -4,19 +4,20 @@ use crate::base::panics::quietly;
 use crate::base::text::clipped;
 use crate::run::execute;
 use seedfast_boundary::__private::{LIBRARY_LINE, one_line};
-use seedfast_boundary::{Kind, NodeId, OperationId, Process};
+use seedfast_boundary::{Kind, NodeId, ObservationKind, OperationId, Process};
 use seedfast_sim::__private::{DescribedWrite, RunPlan};
-use seedfast_sim::Scenario;
 use seedfast_sim::trace::Actor;
+use seedfast_sim::{Scenario, Scene};
 use std::collections::HashMap;
 
-/// Maximum number of characters of a request, a response or a write.
+/// Maximum number of characters of a request, a response, a step or a write.
 const MAX_VALUE_WIDTH: usize = 400;
 
-/// Describes the frames, requests, responses and writes of a protocol.
+/// Describes the frames, requests, responses, steps and writes of a protocol.
 #[derive(Default)]
 pub(crate) struct Descriptions {
     processes: Vec<Box<dyn Process>>,
+    scene: Option<Box<dyn Scene>>,
     /// By the index of the turn that submitted them.
     writes: HashMap<(u64, OperationId), String>,
     library_lines: HashMap<u64, Vec<String>>,
@@ -29,9 +30,8 @@ impl Descriptions {
         // The nodes of programs all run the same kernel.
         let nodes = if scenario.executor().is_some() { 1 } else { plan.schedule().nodes };
         // The failure that is shown may be a panic of a constructor.
-        Self::of_processes(
-            (0..nodes).map_while(|node| quietly(|| scene.process(NodeId(node))).ok()).collect(),
-        )
+        let processes = (0..nodes).map_while(|node| quietly(|| scene.process(NodeId(node))).ok()).collect();
+        Descriptions { scene: Some(scene), ..Self::of_processes(processes) }
     }
 
     /// Uses the descriptions of one process for each node.
@@ -79,6 +79,11 @@ impl Descriptions {
     pub(crate) fn of_response(&self, server: Actor, bytes: &[u8]) -> Option<String> {
         let text = self.first(server, |process| process.describe_response(bytes))?;
         Some(clipped(&text, MAX_VALUE_WIDTH))
+    }
+
+    pub(crate) fn of_step(&self, kind: u8, bytes: &[u8]) -> Option<String> {
+        let text = self.scene.as_ref()?.describe_step(ObservationKind(kind), bytes)?;
+        Some(clipped(&one_line(&text), MAX_VALUE_WIDTH))
     }
 
     /// Returns what a turn has passed to `tracing` and `log`.

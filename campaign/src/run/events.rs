@@ -137,6 +137,7 @@ impl<'a> EventFormatter<'a> {
                 self.words.of_request(event.who, bytes)
             }
             EventKind::Respond { bytes, .. } => self.words.of_response(event.who, bytes),
+            EventKind::Observe { kind, bytes } => self.words.of_step(*kind, bytes),
             EventKind::ClientResponse { message, .. } => {
                 let (server, bytes) = self.payloads.get(message)?;
                 self.words.of_response(*server, bytes)

@@ -250,6 +250,9 @@ impl<'a> PictureBuilder<'a> {
             EventKind::Turn { reason: TurnCause::Timer { .. }, .. } => {
                 self.formatter.own_messages(event).map(|text| format!("receives its own {text}"))
             }
+            EventKind::Observe { kind, bytes } => {
+                self.formatter.words.of_step(kind, bytes).map(|text| format!("step: {text}"))
+            }
             _ => storage_sentence(event, &self.formatter.submissions),
         };
         let has_text =

@@ -21,7 +21,7 @@ pub(crate) struct ShownRecord {
     /// The line without its first columns.
     pub(crate) text: String,
     pub(crate) detail: Option<RecordDetail>,
-    /// Its row in a story, if it submits, completes or loses a write or a sync, or receives its own node's messages.
+    /// Its row in a story, if it is a step, submits, completes or loses a write or a sync, or receives its own node's messages.
     pub(crate) sentence: Option<String>,
     /// What a turn has passed to `tracing` and `log`.
     pub(crate) library_lines: Vec<String>,

@@ -121,6 +121,9 @@ impl Drawing {
                 _ if picture.messages[copies.clone()].iter().any(ShownMessage::is_link_control) => continue,
                 _ if !copies.is_empty() => self.message_row(copies.clone()),
                 _ if record.detail == Some(RecordDetail::IdleMark) => continue,
+                "observe" if let Some(step) = &record.sentence => {
+                    plain(step.clone(), if self.failing_record() == Some(number) { NAMED } else { 1.5 })
+                }
                 "observe" => {
                     let Some(step) = picture.steps.get(&(number as u32)) else { continue };
                     ProtocolRow { slots: step.slot.map(|slot| (slot, slot)), ..plain(step.text.clone(), 1.3) }

@@ -1,10 +1,14 @@
 //! The methods of [`Protocol`] that describe its simulation.
 
 use super::clients::ProtocolClients;
+use super::commits::{CommitHistory, ElectableJudge};
 use super::judges::{CheckedWhen, NodesJudge};
-use super::{ClientWorkload, ClientsSpec, CostBudget, DirectedTest, IntoVerdict, StateJudge, nanos};
+use super::{
+    ClientWorkload, ClientsSpec, ClusterState, CostBudget, DirectedTest, IntoVerdict, ReplicatedLog,
+    StateJudge, nanos,
+};
 use crate::{Protocol, Specification};
-use seedfast_boundary::Media;
+use seedfast_boundary::{Media, NodeId};
 use seedfast_harness::judges::{Eventually, Judged, Judges, RunLog};
 use seedfast_harness::rules::{FaultRole, FaultRule};
 use seedfast_harness::sampler::generic::FaultFamily;
@@ -77,7 +81,7 @@ impl<S: TypedService> Protocol<S> {
     /// Checks every step that the nodes report with `cx.step` and that has the type of this specification.
     ///
     /// # Panics
-    /// If the protocol already has a specification of this name, or for steps of this name.
+    /// If its steps are no enum or struct, or the protocol already has a specification of this name or for such steps.
     #[track_caller]
     pub fn specification(mut self, specification: impl Specification) -> Self {
         self.simulation.specifications.add(specification);
@@ -92,6 +96,22 @@ impl<S: TypedService> Protocol<S> {
     pub fn without_rule(mut self, rule: &str) -> Self {
         self.simulation.specifications.turn_off(rule);
         self
+    }
+
+    /// Requires that the nodes of type `N` never commit different entries at one index, also across restarts, and that
+    /// some node has all commits at the end.
+    pub fn commits_survive<N: ReplicatedLog>(self) -> Self {
+        self.add_judge("commits survive restarts", CommitHistory::<N>::new)
+    }
+
+    /// Requires that a node has every entry that any node has ever committed, whenever `is_electable` says that it could
+    /// be elected and lead with its present log. A seed then fails without the failover that would expose the loss.
+    pub fn electable_hold_commits<N: ReplicatedLog>(
+        self,
+        is_electable: fn(NodeId, &N, &ClusterState<'_>) -> bool,
+    ) -> Self {
+        let judge = move || ElectableJudge { history: CommitHistory::new(), is_electable };
+        self.add_judge("electable nodes hold all commits", judge)
     }
 
     fn add_judge<J: StateJudge>(

@@ -1,8 +1,10 @@
-//! What `replay --events` writes: the events and lines of the nodes, and their starts and stops.
+//! What `replay --events` writes: the events, steps and lines of the nodes, and their starts and stops.
 
 use super::nodes::TYPED_EVENT;
+use super::steps::SpecificationSet;
 use seedfast_boundary::{Buffer, Incarnation, Instant, NodeId, ObservationKind};
 use seedfast_sim::Seen;
+use seedfast_typed::__private::STEP;
 use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -26,7 +28,7 @@ impl EventExport {
         self.add(at, node, incarnation, if is_up { r#""start""# } else { r#""stop""# });
     }
 
-    pub(super) fn observe(&mut self, seen: Seen<'_>) {
+    pub(super) fn observe(&mut self, seen: Seen<'_>, specifications: &SpecificationSet) {
         let rest = match seen.kind {
             ObservationKind::LOG => {
                 format!(r#""line","value":{}"#, json!(String::from_utf8_lossy(seen.bytes)))
@@ -34,12 +36,16 @@ impl EventExport {
             TYPED_EVENT => {
                 let pending = self.pending.entry(seen.node).or_default();
                 let described = pending.pop_front_if(|(bytes, _)| **bytes == *seen.bytes);
-                match described
-                    .map_or_else(|| Err("it is not from `cx.observe`".to_owned()), |(_, json)| json)
-                {
-                    Ok(value) => format!(r#""event","value":{value}"#),
-                    Err(why) => format!(r#""event","error":{}"#, json!(why)),
-                }
+                let json =
+                    described.map_or_else(|| Err("it is not from `cx.observe`".to_owned()), |(_, json)| json);
+                format!(r#""event",{}"#, value_field(json))
+            }
+            STEP if let Some(text) = specifications.describe(seen.bytes) => {
+                format!(
+                    r#""step",{},"text":{}"#,
+                    value_field(specifications.to_json(seen.bytes)),
+                    json!(text)
+                )
             }
             _ => return,
         };
@@ -52,5 +58,12 @@ impl EventExport {
         self.lines +=
             &format!(r#"{{"time":{time},"node":{node},"incarnation":{incarnation},"type":{rest}}}"#);
         self.lines.push('\n');
+    }
+}
+
+fn value_field(json: Result<String, String>) -> String {
+    match json {
+        Ok(value) => format!(r#""value":{value}"#),
+        Err(why) => format!(r#""error":{}"#, json!(why)),
     }
 }

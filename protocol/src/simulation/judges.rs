@@ -21,7 +21,8 @@ pub trait StateJudge: 'static {
     }
 
     /// Checks a value that a node has passed to `cx.observe`.
-    fn observe(&mut self, _event: &ObservedEvent<'_>) -> Result<(), String> {
+    fn observe(&mut self, event: &ObservedEvent<'_>) -> Result<(), String> {
+        event.was_ignored.set(true);
         Ok(())
     }
 
@@ -43,9 +44,20 @@ pub struct ObservedEvent<'a> {
     pub(super) impaired: PeerSet,
     pub(super) members: PeerSet,
     pub(super) was_read: &'a Cell<bool>,
+    /// Whether it has reached the default of [`StateJudge::observe`].
+    pub(super) was_ignored: &'a Cell<bool>,
 }
 
 impl ObservedEvent<'_> {
+    /// Calls a judge. One that implements `observe` may read only the public fields, which leaves no mark.
+    pub(super) fn pass_to(&self, judge: &mut dyn StateJudge) -> Result<(), String> {
+        let verdict = judge.observe(self);
+        if !self.was_ignored.take() {
+            self.was_read.set(true);
+        }
+        verdict
+    }
+
     /// Whether a node is [impaired](ClusterState::is_impaired) at the time of the event.
     pub fn is_impaired(&self, node: NodeId) -> bool {
         self.impaired.contains(node)

@@ -3,6 +3,7 @@
 mod assumptions;
 mod builder;
 mod clients;
+mod commits;
 mod costs;
 mod directed;
 mod export;
@@ -30,6 +31,7 @@ mod watched;
 mod workload;
 
 pub use builder::PendingDeadline;
+pub use commits::ReplicatedLog;
 pub use costs::CostBudget;
 pub use directed::{DirectedCluster, DirectedTest, IntoNodeId, MessageHold, ScriptedRequest};
 pub(crate) use full_stack::intruders::IntruderPlan;

@@ -14,12 +14,9 @@ use crate::specification::StepOrigin;
 use crate::stack::book::ClusterBook;
 use crate::stack::lineage::ClusterLineage;
 use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{
-    Buffer, Geometry, Incarnation, Instant, NodeId, Now, ObservationKind, Output, PeerSet,
-};
+use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, Now, ObservationKind, Output, PeerSet};
 use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Damage;
-use seedfast_typed::__private::STEP;
+use seedfast_sim::{Damage, Seen};
 use seedfast_typed::TypedProcess;
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::BTreeSet;
@@ -258,27 +255,23 @@ impl RunningNodes {
             impaired: self.impaired.get(),
             members: self.members(),
             was_read,
+            was_ignored: &Cell::new(false),
         };
         let judges = &mut self.judges.borrow_mut().of_states;
         if let Some(failure) =
-            judges.iter_mut().find_map(|judge| judge.check(was_read, |judge| judge.observe(&event)))
+            judges.iter_mut().find_map(|judge| judge.check(was_read, |judge| event.pass_to(judge)))
         {
             self.fail(node, failure);
         }
     }
 
-    pub(super) fn judge_step(&self, at: Instant, node: NodeId, bytes: &[u8]) {
+    pub(super) fn judge_step(&self, Seen { at, node, incarnation, bytes, .. }: Seen<'_>) {
         // A specification has not applied the step that it rejected, so its state no longer fits the later ones.
         if self.failure.get().is_some() {
             return;
         }
-        let origin = StepOrigin {
-            node,
-            at,
-            incarnation: Incarnation(self.slot(node).record.borrow().incarnation),
-            founders: self.decided.borrow().founders(),
-            members: self.members(),
-        };
+        let founders = self.decided.borrow().founders();
+        let origin = StepOrigin { node, at, incarnation, founders, members: self.members() };
         if let Some(failure) = self.judges.borrow_mut().specifications.judge(origin, bytes) {
             self.fail(node, failure);
         }
@@ -307,9 +300,6 @@ impl RunningNodes {
             match output {
                 Output::Observe { kind: TYPED_EVENT, bytes } => {
                     self.judge_event(self.inner.borrow().now, node, bytes)
-                }
-                Output::Observe { kind: STEP, bytes } => {
-                    self.judge_step(self.inner.borrow().now, node, bytes)
                 }
                 Output::Halt { .. } => return self.stop(node),
                 _ => {}

@@ -13,7 +13,9 @@ use super::slow_settings::SlowSettings;
 use super::watched::WatchedProcess;
 use crate::definition::ProtocolDefinition;
 use crate::{Edition, NodeConfig, NodeOrigin};
-use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
+use seedfast_boundary::{
+    Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
+};
 use seedfast_campaign::__private::add_note;
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
 use seedfast_sim::__private::{
@@ -167,7 +169,7 @@ impl Scene for ProtocolScene {
             script.borrow_mut().observe(seen);
         }
         if let Some(export) = self.running.export.get() {
-            export.borrow_mut().observe(seen);
+            export.borrow_mut().observe(seen, &self.running.judges.borrow().specifications);
         }
         if !matches!(seen.kind, TYPED_EVENT | STEP) {
             if self.has_line_judges && (self.operated.is_some() || self.definition.changes_members) {
@@ -177,13 +179,17 @@ impl Scene for ProtocolScene {
             self.failures.extend(failures);
             return FailureRecord::verdict(&self.failures);
         }
-        if !self.is_full_stack() {
-            match seen.kind {
-                STEP => self.running.judge_step(seen.at, seen.node, seen.bytes),
-                _ => self.running.judge_event(seen.at, seen.node, seen.bytes),
-            }
+        // Steps are judged here in the full stack too, so that a specification sees exactly those of the trace.
+        if seen.kind == STEP {
+            self.running.judge_step(seen);
+        } else if !self.is_full_stack() {
+            self.running.judge_event(seen.at, seen.node, seen.bytes);
         }
         self.verdict_of_turns()
+    }
+
+    fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {
+        if kind == STEP { self.running.judges.borrow().specifications.describe(bytes) } else { None }
     }
 
     fn needs_time_of_turns(&self) -> bool {

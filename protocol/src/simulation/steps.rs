@@ -6,11 +6,14 @@ use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_typed::__private::{STEP, decode_step, split_step, step_type_name};
 
+const UNDECODABLE: &str = "use the type of the specification with the same parameters, and without serde's `skip`, `tag` or `flatten`";
+
 /// A specification without its types.
 trait StepJudge: Send + Sync {
     /// Returns `None` if the bytes are no step of its type.
     fn step(&mut self, value: &[u8], rules: &mut RuleChecker<'_>) -> Option<Result<(), BrokenRule>>;
     fn describe(&self, value: &[u8]) -> Option<String>;
+    fn to_json(&self, value: &[u8]) -> Option<serde_json::Result<String>>;
     fn lose_data(&mut self, node: NodeId);
     fn boxed_clone(&self) -> Box<dyn StepJudge>;
 }
@@ -22,6 +25,10 @@ impl<S: Specification> StepJudge for S {
 
     fn describe(&self, value: &[u8]) -> Option<String> {
         decode_step::<S::Step>(value).map(|step| format!("{step:?}"))
+    }
+
+    fn to_json(&self, value: &[u8]) -> Option<serde_json::Result<String>> {
+        decode_step::<S::Step>(value).map(|step| serde_json::to_string(&step))
     }
 
     fn lose_data(&mut self, node: NodeId) {
@@ -52,6 +59,8 @@ struct StatedSpecification {
 #[derive(Clone, Default)]
 pub(super) struct SpecificationSet {
     stated: Vec<StatedSpecification>,
+    /// The type of the first step that none of them takes.
+    other_type: Option<String>,
 }
 
 impl SpecificationSet {
@@ -63,6 +72,17 @@ impl SpecificationSet {
     pub(super) fn add<S: Specification>(&mut self, specification: S) {
         let name = S::NAME;
         let step_type = step_type_name::<S::Step>();
+        assert!(
+            !step_type.is_empty(),
+            "the steps of `{name}` have a type without a name: use an enum or a struct"
+        );
+        for StatedSpecification { name: other, step_type: taken, .. } in &self.stated {
+            assert!(name != *other, "the protocol already has the specification `{name}`: add it once");
+            assert!(
+                step_type != *taken,
+                "`{other}` and `{name}` both take a `{taken}`: give each a type of its own name"
+            );
+        }
         let judge = Box::new(specification);
         self.stated.push(StatedSpecification {
             name,
@@ -93,30 +113,59 @@ impl SpecificationSet {
     /// Passes an encoded step to the specification of its type, if there is one.
     pub(super) fn judge(&mut self, origin: StepOrigin, bytes: &[u8]) -> Option<FailureRecord> {
         let (step_type, value) = split_step(bytes)?;
-        let stated = self.stated.iter_mut().find(|stated| stated.step_type == step_type)?;
+        let Some(stated) = self.stated.iter_mut().find(|stated| stated.step_type == step_type) else {
+            self.other_type.get_or_insert_with(|| step_type.to_owned());
+            return None;
+        };
         stated.steps += 1;
         let node = origin.node;
         let Some(verdict) = stated.judge.step(value, &mut RuleChecker { origin, rules: &mut stated.rules })
         else {
-            let what =
-                format!("{node} reports a `{step_type}` that does not decode: use one type of that name");
+            let what = format!("{node} reports a `{step_type}` that does not decode: {UNDECODABLE}");
             return Some(FailureRecord::new(stated.name, what));
         };
         let BrokenRule { rule, what } = verdict.err()?;
         let step = stated.judge.describe(value).unwrap_or_default();
-        let mut failure =
-            FailureRecord::new(stated.name, format!("{node} breaks the rule `{rule}` with {step}: {what}"));
+        let mut failure = FailureRecord::new(
+            stated.name,
+            format!("{node} breaks the rule `{rule}` with {step:.200}: {what}"),
+        );
         failure.identity.rule = rule.to_owned();
         Some(failure)
     }
 
+    fn judge_of(&self, step_type: &str) -> Option<&dyn StepJudge> {
+        self.stated.iter().find(|stated| stated.step_type == step_type).map(|stated| &*stated.judge)
+    }
+
+    /// Returns the `Debug` text of an encoded step. Only a specification knows its type.
+    pub(super) fn describe(&self, bytes: &[u8]) -> Option<String> {
+        let (step_type, value) = split_step(bytes)?;
+        let text = self.judge_of(step_type).and_then(|judge| judge.describe(value));
+        Some(text.unwrap_or_else(|| format!("a `{step_type}` that no specification takes")))
+    }
+
+    /// Returns the JSON of an encoded step, or the reason why it has none.
+    pub(super) fn to_json(&self, bytes: &[u8]) -> Result<String, String> {
+        let json = split_step(bytes).and_then(|(step_type, value)| self.judge_of(step_type)?.to_json(value));
+        json.ok_or("no specification takes it")?.map_err(|error| error.to_string())
+    }
+
     pub(super) fn evidence(&self, evidence: &mut Evidence) {
-        for stated in &self.stated {
-            evidence.of(stated.name).count("steps", stated.steps).expect(
-                "no-steps",
-                stated.steps > 0,
-                || Doubt::new("it has seen no step", format!("pass a `{}` to `cx.step`", stated.step_type)),
-            );
+        for StatedSpecification { name, step_type, rules, steps, .. } in &self.stated {
+            evidence.of(name).count("steps", *steps).expect("no-steps", *steps > 0, || {
+                let remedy = match &self.other_type {
+                    Some(other) => format!("it takes a `{step_type}`, but the nodes report a `{other}`"),
+                    None => format!(
+                        "pass each `{step_type}` to `cx.step` or `step_when_durable`, not to `cx.observe`"
+                    ),
+                };
+                Doubt::new("it has seen no step", remedy)
+            });
+            for rule in rules {
+                let label = if rule.is_on { "checks" } else { "ignored checks" };
+                evidence.of(&format!("{name} ({})", rule.name)).count(label, rule.checks);
+            }
         }
     }
 }

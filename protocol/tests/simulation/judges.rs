@@ -95,6 +95,23 @@ fn a_pass_that_checked_nothing_has_a_warning() {
 }
 
 #[test]
+fn a_judge_that_reads_only_the_times_of_events_has_no_warning() {
+    struct EventTimes;
+    impl StateJudge for EventTimes {
+        fn observe(&mut self, event: &ObservedEvent<'_>) -> Result<(), String> {
+            if event.at < Instant::FAR_FUTURE { Ok(()) } else { Err("it is late".into()) }
+        }
+    }
+    struct IdleJudge;
+    impl StateJudge for IdleJudge {}
+
+    let judged = with_registers(Bug::None).judge("times", || EventTimes).judge("idle", || IdleJudge);
+    let evidence = run(&judged, 0).evidence;
+    let unmatched = evidence.warnings().filter(|warning| warning.kind == "no-match");
+    assert_eq!(unmatched.map(|warning| warning.subject).collect::<Vec<_>>(), ["idle"]);
+}
+
+#[test]
 fn a_node_that_keeps_halting_fails_although_clients_are_served() {
     let what = violation_of(&with_registers(Bug::None).nodes(1, |_| Witness(0)), "restart loop");
     assert_eq!(what, "n2 halts again and again without any fault: it has no weight");

@@ -3,6 +3,7 @@
 
 mod assumptions;
 mod commands;
+mod commits;
 mod committee;
 mod costs;
 mod directed;
@@ -21,6 +22,7 @@ mod production;
 mod regressions;
 mod seeded;
 mod slow_settings;
+mod steps;
 mod storms;
 mod timelines;
 mod triggers;

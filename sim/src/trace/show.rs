@@ -270,6 +270,7 @@ impl Event<'_> {
                     write!(f, "  submit      {} device {device}; write {text}", ShownOperation(*op))?;
                     if *durable { f.write_str("; durable") } else { Ok(()) }
                 }
+                EventKind::Observe { kind: ..253, .. } => write!(f, "  step        {text}"),
                 what => write!(f, "{what}: {text}"),
             }
         })

@@ -38,6 +38,9 @@ impl TypedService for HoldingNode {
             self.log.append(1).unwrap();
         }
         self.log.send_when_durable(NODE, &1, cx);
+        // It is only called if the outbox observes.
+        let is_observing = cx.out.observing();
+        self.log.step_when_durable(|| assert!(is_observing), cx);
         self.log.send_when_durable(NodeId(0), &2, cx);
         self.dropped += usize::from(!self.log.respond_when_durable(reply, &"x".repeat(length), cx));
     }
@@ -109,9 +112,30 @@ fn outputs_wait_for_exactly_the_records_before_them() {
 #[test]
 fn a_stalled_device_holds_a_bounded_number_of_outputs_and_bytes() {
     let mut host = HoldingHost::new();
+    // Each request then also holds a step, which takes no room.
+    host.out = Outbox::new(true);
     for (dropped, (length, fitting)) in [(16 << 20, 3), (0, 65_536 / 3)].into_iter().enumerate() {
         (0..=fitting).for_each(|number| host.request(number == 0, length));
         assert_eq!(host.process.0.protocol().dropped, dropped + 1);
         while host.complete() {}
     }
+}
+
+#[cfg(feature = "sim")]
+#[test]
+fn a_step_keeps_its_place_among_the_held_outputs() {
+    let mut host = HoldingHost::new();
+    host.out = Outbox::new(true);
+    let reported = |host: &HoldingHost| -> Vec<&str> {
+        let names = host.out.outputs().iter().filter_map(|output| match output {
+            Output::Observe { kind: seedfast_typed::__private::STEP, .. } => Some("step"),
+            Output::Send { .. } => Some("message"),
+            _ => None,
+        });
+        names.collect()
+    };
+    host.request(true, 0);
+    assert!(reported(&host).is_empty());
+    host.complete();
+    assert_eq!(reported(&host), ["step", "message"]);
 }
