@@ -231,6 +231,7 @@ pub trait Scene {
 
     /// Describes an observation that is a step of the algorithm, for timelines and printed traces. It is called on a
     /// scene that has not run.
+    #[doc(hidden)]
     fn describe_step(&self, _kind: ObservationKind, _bytes: &[u8]) -> Option<String> {
         None
     }

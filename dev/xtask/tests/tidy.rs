@@ -116,7 +116,8 @@ fn defined(line: &str) -> Option<&str> {
 #[test]
 fn a_type_name_has_one_meaning() {
     // Each of these is the same concept wherever it is defined, and its module says of what.
-    let conventional = ["Client", "Cluster", "CommandLine", "Error", "Limits", "Lowering", "Options"];
+    let conventional =
+        ["BrokenRule", "Client", "Cluster", "CommandLine", "Error", "Limits", "Lowering", "Options"];
     let sources =
         files(|name| name.contains("/src/") && name.ends_with(".rs") && !name.ends_with("tests.rs"));
     let mut places = BTreeMap::<&str, Vec<&str>>::new();
