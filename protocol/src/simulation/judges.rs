@@ -2,6 +2,7 @@
 
 use super::ClusterState;
 use super::host::LibraryHost;
+use super::steps::SpecificationSet;
 use seedfast_boundary::{Instant, NodeId, Now, PeerSet};
 use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
@@ -20,7 +21,8 @@ pub trait StateJudge: 'static {
     }
 
     /// Checks a value that a node has passed to `cx.observe`.
-    fn observe(&mut self, _event: &ObservedEvent<'_>) -> Result<(), String> {
+    fn observe(&mut self, event: &ObservedEvent<'_>) -> Result<(), String> {
+        event.was_ignored.set(true);
         Ok(())
     }
 
@@ -42,9 +44,20 @@ pub struct ObservedEvent<'a> {
     pub(super) impaired: PeerSet,
     pub(super) members: PeerSet,
     pub(super) was_read: &'a Cell<bool>,
+    /// Whether it has reached the default of [`StateJudge::observe`].
+    pub(super) was_ignored: &'a Cell<bool>,
 }
 
 impl ObservedEvent<'_> {
+    /// Calls a judge. One that implements `observe` may read only the public fields, which leaves no mark.
+    pub(super) fn pass_to(&self, judge: &mut dyn StateJudge) -> Result<(), String> {
+        let verdict = judge.observe(self);
+        if !self.was_ignored.take() {
+            self.was_read.set(true);
+        }
+        verdict
+    }
+
     /// Whether a node is [impaired](ClusterState::is_impaired) at the time of the event.
     pub fn is_impaired(&self, node: NodeId) -> bool {
         self.impaired.contains(node)
@@ -149,6 +162,24 @@ impl StateJudge for NodesJudge {
 }
 
 pub(super) type JudgeFactory = Arc<dyn Fn() -> Box<dyn StateJudge> + Send + Sync>;
+
+/// The judges of the states, events and steps of one run.
+#[derive(Default)]
+pub(super) struct RunningJudges {
+    pub(super) of_states: Vec<RunningJudge>,
+    pub(super) specifications: SpecificationSet,
+}
+
+impl RunningJudges {
+    pub(super) fn is_empty(&self) -> bool {
+        self.of_states.is_empty() && self.specifications.is_empty()
+    }
+
+    pub(super) fn evidence(&self, evidence: &mut Evidence) {
+        self.of_states.iter().for_each(|judge| judge.evidence(evidence));
+        self.specifications.evidence(evidence);
+    }
+}
 
 /// A judge in one run.
 pub(super) struct RunningJudge {

@@ -3,6 +3,7 @@
 mod assumptions;
 mod builder;
 mod clients;
+mod commits;
 mod costs;
 mod directed;
 mod export;
@@ -24,11 +25,13 @@ mod scene;
 mod settings;
 mod sizes;
 mod slow_settings;
+mod steps;
 mod verdict;
 mod watched;
 mod workload;
 
 pub use builder::PendingDeadline;
+pub use commits::ReplicatedLog;
 pub use costs::CostBudget;
 pub use directed::{DirectedCluster, DirectedTest, IntoNodeId, MessageHold, ScriptedRequest};
 pub(crate) use full_stack::intruders::IntruderPlan;
@@ -94,6 +97,7 @@ pub(crate) struct SimulationSpec {
     operator: Option<operator::OperatorSpec>,
     restored: Vec<operator::RestoredCondition>,
     judges: Vec<(&'static str, JudgeFactory)>,
+    specifications: steps::SpecificationSet,
     max_message_delays: Vec<std::time::Duration>,
     /// `None` derives it from the timers, and from the timeout of the clients.
     recovery: Option<Nanos>,
@@ -126,6 +130,7 @@ impl SimulationSpec {
             operator: None,
             restored: Vec::new(),
             judges: Vec::new(),
+            specifications: steps::SpecificationSet::default(),
             max_message_delays: Vec::new(),
             recovery: None,
             device_size: None,

@@ -13,7 +13,9 @@ use super::slow_settings::SlowSettings;
 use super::watched::WatchedProcess;
 use crate::definition::ProtocolDefinition;
 use crate::{Edition, NodeConfig, NodeOrigin};
-use seedfast_boundary::{Duration, Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
+use seedfast_boundary::{
+    Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
+};
 use seedfast_campaign::__private::add_note;
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
 use seedfast_sim::__private::{
@@ -25,7 +27,7 @@ use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, Formatted, Nanos, Progress, Scene, Seen, Violation,
 };
-use seedfast_typed::__private::LINK_TIMEOUT;
+use seedfast_typed::__private::{LINK_TIMEOUT, STEP};
 use std::rc::Rc;
 
 /// Returns the step by which a run is extended while its clients or its judges are not done.
@@ -121,6 +123,7 @@ impl Scene for ProtocolScene {
 
     fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
         self.excuse_impaired();
+        self.running.judges.borrow_mut().specifications.lose_data(node);
         if self.operated.as_ref().is_some_and(|cluster| cluster.origin(node) == NodeOrigin::LostData) {
             self.running.replace_disk(node, &lost[0]);
             return self.devices(node);
@@ -168,9 +171,9 @@ impl Scene for ProtocolScene {
             script.borrow_mut().observe(seen);
         }
         if let Some(export) = self.running.export.get() {
-            export.borrow_mut().observe(seen);
+            export.borrow_mut().observe(seen, &self.running.judges.borrow().specifications);
         }
-        if seen.kind != TYPED_EVENT {
+        if !matches!(seen.kind, TYPED_EVENT | STEP) {
             if self.has_line_judges && (self.operated.is_some() || self.definition.changes_members) {
                 self.excuse_impaired();
             }
@@ -178,10 +181,17 @@ impl Scene for ProtocolScene {
             self.failures.extend(failures);
             return FailureRecord::verdict(&self.failures);
         }
-        if !self.is_full_stack() {
+        // Steps are judged here in the full stack too, so that a specification sees exactly those of the trace.
+        if seen.kind == STEP {
+            self.running.judge_step(seen);
+        } else if !self.is_full_stack() {
             self.running.judge_event(seen.at, seen.node, seen.bytes);
         }
         self.verdict_of_turns()
+    }
+
+    fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {
+        if kind == STEP { self.running.judges.borrow().specifications.describe(bytes) } else { None }
     }
 
     fn needs_time_of_turns(&self) -> bool {
@@ -352,7 +362,7 @@ impl Scene for ProtocolScene {
 
     fn evidence(&self, _: Instant, evidence: &mut Evidence) {
         let judges = self.running.judges.borrow();
-        judges.iter().for_each(|judge| judge.evidence(evidence));
+        judges.evidence(evidence);
         if !self.has_small_limits {
             self.running.sizes.borrow().evidence(evidence);
         }

@@ -4,6 +4,7 @@
 mod assumptions;
 mod caught;
 mod commands;
+mod commits;
 mod committee;
 mod costs;
 mod directed;
@@ -22,6 +23,7 @@ mod production;
 mod regressions;
 mod seeded;
 mod slow_settings;
+mod steps;
 mod storms;
 mod timelines;
 mod triggers;
