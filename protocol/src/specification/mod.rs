@@ -4,6 +4,10 @@
 //! their steps with `cx.step` and [`TypedLog::step_when_durable`](crate::TypedLog::step_when_durable). Nothing here
 //! needs the feature `sim`, except for adding a specification to a `Protocol`.
 
+mod paxos;
+
+pub use paxos::{PaxosSpecification, PaxosStep, PaxosVote};
+
 use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

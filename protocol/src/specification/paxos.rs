@@ -1,0 +1,474 @@
+//! The specification of single-decree Paxos, Multi-Paxos and CASPaxos (`docs/protocols/paxos-specification.md`).
+//!
+//! Each slot is one instance of the algorithm in Lamport, "Paxos Made Simple" (2001). Section 2 has its two phases, and
+//! section 3 the promise for many slots and the changes of members. In Rystsov, "CASPaxos: Replicated State Machines
+//! without logs" (2018), a slot is a register, and each proposal is a function of the value that it would have had to adopt.
+
+use super::{BrokenRule, RuleChecker, Specification};
+use seedfast_boundary::{Incarnation, NodeId, PeerSet};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::ops::Range;
+
+const OWN_BALLOTS: &str = "uses only its own ballots";
+const BEGINS_ONCE: &str = "begins a ballot once";
+const PROMISES_HIGHER: &str = "promises no lower ballot";
+const REPORTS_VOTES: &str = "reports its last votes";
+const PROPOSES_ONCE: &str = "proposes one value in a ballot";
+const SAME_ACCEPTORS: &str = "keeps the acceptors of a slot";
+const PROMISE_QUORUM: &str = "proposes with a quorum of promises";
+const SAFE_VALUE: &str = "proposes a safe value";
+const WAS_PROPOSED: &str = "votes for a proposal";
+const KEEPS_PROMISES: &str = "keeps its promises";
+const VOTE_QUORUM: &str = "decides with a quorum of votes";
+const AGREEMENT: &str = "decides one value in a slot";
+const RECOVERS_PROMISES: &str = "restarts with its promises";
+const RECOVERS_VOTES: &str = "restarts with its votes";
+const DISCARDS_DECIDED: &str = "discards only decided slots";
+
+type PaxosVerdict = Result<(), BrokenRule>;
+
+/// A step of Paxos with ballots of type `B` and values of type `V`. Report it with the message that announces it, also
+/// if a node only counts its own promise or vote. A resent message may repeat its step.
+///
+/// A range of slots is `first..u64::MAX` for the rest of a log, and `slot..slot + 1` for a single slot or register.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "each variant describes its fields")]
+pub enum PaxosStep<B, V> {
+    /// Phase 1a: the node asks for promises of `ballot` in `slots`.
+    Prepares { ballot: B, slots: Range<u64> },
+    /// Phase 1b: the node promises `ballot`, and reports its last vote in each of `slots` that has one.
+    Promises { ballot: B, slots: Range<u64>, votes: Vec<PaxosVote<B, V>> },
+    /// Phase 2a: the node proposes `value`, which a majority of `acceptors` can choose.
+    Proposes { ballot: B, slot: u64, value: V, acceptors: PeerSet },
+    /// Phase 2a of CASPaxos: the node has found `old` in the register `slot`, and proposes `new`. A read proposes `old`.
+    Replaces { ballot: B, slot: u64, old: V, new: V, acceptors: PeerSet },
+    /// Phase 2b: the node has durably accepted the proposal of `ballot` in `slot`.
+    Votes { ballot: B, slot: u64 },
+    /// The node treats `value` as chosen in `slot`.
+    Decides { slot: u64, value: V },
+    /// The node has read these `promises` and `votes` from its device. A snapshot replaces the slots before `first_slot`.
+    Recovers { promises: Vec<(B, Range<u64>)>, votes: Vec<PaxosVote<B, V>>, first_slot: u64 },
+}
+
+/// The last vote of an acceptor in a slot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PaxosVote<B, V> {
+    /// The slot, or the key of the register.
+    pub slot: u64,
+    /// The ballot in which the value was proposed.
+    pub ballot: B,
+    /// The value.
+    pub value: V,
+}
+
+/// Judges each [`PaxosStep<B, V>`] by the guards of the algorithm.
+#[derive(Clone, Debug)]
+pub struct PaxosSpecification<B, V> {
+    ballots: BTreeMap<B, PhaseOne>,
+    slots: BTreeMap<u64, SpecifiedSlot<B, V>>,
+    acceptors: BTreeMap<NodeId, AcceptorDuties<B>>,
+}
+
+/// Who has begun a ballot and who has promised it. Slots may use the same ballot independently.
+#[derive(Clone, Debug, Default)]
+struct PhaseOne {
+    prepares: Vec<(NodeId, Incarnation, Range<u64>)>,
+    promises: Vec<(NodeId, Range<u64>)>,
+}
+
+#[derive(Clone, Debug)]
+struct SpecifiedSlot<B, V> {
+    proposals: BTreeMap<B, SpecifiedProposal<V>>,
+    /// A register changes its value, so it never has `decided`.
+    is_register: bool,
+    decided: Option<V>,
+}
+
+#[derive(Clone, Debug)]
+struct SpecifiedProposal<V> {
+    value: V,
+    /// They are unknown if a crash has swallowed the proposal's step.
+    acceptors: Option<PeerSet>,
+    voters: PeerSet,
+    /// The voters that have lost their disks since.
+    lost: PeerSet,
+    is_decided: bool,
+}
+
+/// What a node has announced since it got its device.
+#[derive(Clone, Debug)]
+struct AcceptorDuties<B> {
+    promises: Vec<(B, Range<u64>)>,
+    /// The ballot of the last vote in each slot.
+    votes: BTreeMap<u64, B>,
+}
+
+impl<V> SpecifiedProposal<V> {
+    fn new(value: V, acceptors: Option<PeerSet>) -> Self {
+        let none = PeerSet::EMPTY;
+        SpecifiedProposal { value, acceptors, voters: none, lost: none, is_decided: false }
+    }
+
+    /// Returns the voters whose votes bind later ballots. Recovery from a lost disk needs to restore only decided values.
+    fn binding_voters(&self) -> PeerSet {
+        if self.is_decided { self.voters } else { self.voters.and_not(self.lost) }
+    }
+
+    fn has_quorum(&self) -> bool {
+        self.acceptors.is_some_and(|acceptors| self.voters.and(acceptors).len() >= acceptors.majority())
+    }
+}
+
+fn overlap(one: &Range<u64>, other: &Range<u64>) -> bool {
+    one.start < other.end && other.start < one.end
+}
+
+/// Returns the highest ballot that is promised in any of `slots`.
+fn highest_promise<'a, B: Ord>(promises: &'a [(B, Range<u64>)], slots: &Range<u64>) -> Option<&'a B> {
+    promises.iter().filter(|(_, promised)| overlap(promised, slots)).map(|(ballot, _)| ballot).max()
+}
+
+fn only(slot: u64) -> Range<u64> {
+    slot..slot.saturating_add(1)
+}
+
+/// Whether `nodes` include a member of each majority, which is all that phase 1 needs.
+fn meets_every_majority(nodes: PeerSet, acceptors: PeerSet) -> bool {
+    acceptors.and_not(nodes).len() < acceptors.majority() && !acceptors.is_empty()
+}
+
+impl<B, V> Default for PaxosSpecification<B, V> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<B, V> PaxosSpecification<B, V> {
+    /// Returns the specification with all its rules.
+    pub fn new() -> Self {
+        PaxosSpecification { ballots: BTreeMap::new(), slots: BTreeMap::new(), acceptors: BTreeMap::new() }
+    }
+}
+
+impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B, V> {
+    fn prepare(&mut self, ballot: B, slots: Range<u64>, rules: &mut RuleChecker<'_>) -> PaxosVerdict {
+        self.require_own(&ballot, &slots, rules)?;
+        let (node, incarnation) = (rules.node(), rules.incarnation());
+        let prepares = &mut self.ballots.entry(ballot).or_default().prepares;
+        let is_reused = prepares.iter().any(|(owner, earlier, begun)| {
+            *owner == node && *earlier != incarnation && overlap(begun, &slots)
+        });
+        rules.require(BEGINS_ONCE, !is_reused, || "it began this ballot before its restart".to_owned())?;
+        prepares.push((node, incarnation, slots));
+        Ok(())
+    }
+
+    /// Returns another node than `node` that has begun `ballot` in any of `slots`.
+    fn other_owner(&self, node: NodeId, ballot: &B, slots: &Range<u64>) -> Option<NodeId> {
+        let mut prepares = self.ballots.get(ballot)?.prepares.iter();
+        prepares.find(|(owner, _, begun)| *owner != node && overlap(begun, slots)).map(|(owner, ..)| *owner)
+    }
+
+    fn require_own(&self, ballot: &B, slots: &Range<u64>, rules: &mut RuleChecker<'_>) -> PaxosVerdict {
+        let other = self.other_owner(rules.node(), ballot, slots);
+        rules.require(OWN_BALLOTS, other.is_none(), || format!("{} has begun it", other.unwrap_or_default()))
+    }
+
+    fn promise(
+        &mut self,
+        ballot: B,
+        slots: Range<u64>,
+        votes: Vec<PaxosVote<B, V>>,
+        rules: &mut RuleChecker<'_>,
+    ) -> PaxosVerdict {
+        let node = rules.node();
+        for vote in &votes {
+            self.reveal(vote, rules)?;
+        }
+        self.require_not_below(PROMISES_HIGHER, &ballot, &slots, rules)?;
+        let reported: BTreeMap<u64, &B> = votes.iter().map(|vote| (vote.slot, &vote.ballot)).collect();
+        for (slot, last) in self.votes_of(node, &slots) {
+            // A snapshot may have replaced a decided slot. Its votes still bind the proposer.
+            let is_reported = reported.get(slot) == Some(&last) || self.decided(*slot).is_some();
+            rules.require(REPORTS_VOTES, is_reported, || {
+                format!("its last vote in slot {slot} is in ballot {last:?}")
+            })?;
+        }
+        let promises = &mut self.duties(node).promises;
+        promises
+            .retain(|(old, covered)| *old > ballot || covered.start < slots.start || covered.end > slots.end);
+        promises.push((ballot.clone(), slots.clone()));
+        self.ballots.entry(ballot).or_default().promises.push((node, slots));
+        Ok(())
+    }
+
+    /// Counts a vote that a promise reports. It may be new, because a crash can fall between a sync and its message.
+    fn reveal(&mut self, vote: &PaxosVote<B, V>, rules: &mut RuleChecker<'_>) -> PaxosVerdict {
+        let PaxosVote { slot, ballot, value } = vote;
+        let node = rules.node();
+        let is_decided = self.decided(*slot) == Some(value);
+        // A leader that syncs its own vote first can lose the step of its proposal in the same way.
+        if !is_decided
+            && self.proposed(*slot, ballot).is_none()
+            && rules.incarnation().0 > 1
+            && self.other_owner(node, ballot, &only(*slot)).is_none()
+        {
+            self.slot(*slot).proposals.insert(ballot.clone(), SpecifiedProposal::new(value.clone(), None));
+        }
+        let was_proposed = self.proposed(*slot, ballot) == Some(value);
+        rules.require(REPORTS_VOTES, was_proposed || is_decided, || {
+            format!("ballot {ballot:?} has not proposed {value:?} in slot {slot}")
+        })?;
+        if was_proposed {
+            self.count_vote(node, ballot, *slot);
+        }
+        Ok(())
+    }
+
+    /// Checks a proposal of `value` by a node that has chosen `adopted` in phase 1.
+    fn propose(
+        &mut self,
+        vote: PaxosVote<B, V>,
+        adopted: &V,
+        acceptors: PeerSet,
+        rules: &mut RuleChecker<'_>,
+    ) -> PaxosVerdict {
+        let PaxosVote { slot, ballot, value } = vote;
+        self.require_own(&ballot, &only(slot), rules)?;
+        let former = self.proposed(slot, &ballot);
+        rules.require(PROPOSES_ONCE, former.is_none_or(|former| *former == value), || {
+            format!("this ballot has proposed {:?}", former.expect("the rule is broken"))
+        })?;
+        // Any ballot may repeat a decided value, as a leader does for a follower that lags.
+        if former.is_none() && self.decided(slot) != Some(&value) {
+            self.require_safe(&ballot, slot, adopted, acceptors, rules)?;
+        }
+        let proposal = self.slot(slot).proposals.entry(ballot);
+        proposal.or_insert_with(|| SpecifiedProposal::new(value, None)).acceptors.get_or_insert(acceptors);
+        Ok(())
+    }
+
+    /// Requires the promises of a quorum that has voted for no other value since `adopted` was last proposed. A node
+    /// that has promised `ballot` casts no lower vote, so its votes are still those that it had to report.
+    fn require_safe(
+        &mut self,
+        ballot: &B,
+        slot: u64,
+        adopted: &V,
+        acceptors: PeerSet,
+        rules: &mut RuleChecker<'_>,
+    ) -> PaxosVerdict {
+        let promises = self.ballots.get(ballot).into_iter().flat_map(|phase| &phase.promises);
+        let promisers = promises.filter(|(_, slots)| slots.contains(&slot)).map(|(node, _)| *node).collect();
+        let precedes_all_prepared = self.ballots.keys().next().is_none_or(|lowest| ballot < lowest);
+        let state = self.slot(slot);
+        if !state.is_register {
+            let first = state.proposals.values().find_map(|proposal| proposal.acceptors).unwrap_or(acceptors);
+            rules.require(SAME_ACCEPTORS, first == acceptors, || {
+                format!("another ballot has used {first:?}")
+            })?;
+        }
+        let mut lower = state.proposals.range(..ballot).rev().peekable();
+        // A fixed first leader may skip phase 1, because there is no lower ballot to ask about.
+        let is_first = precedes_all_prepared && lower.peek().is_none();
+        rules.require(PROMISE_QUORUM, is_first || meets_every_majority(promisers, acceptors), || {
+            format!("its ballot has the promises of {promisers:?} in this slot")
+        })?;
+        let mut unbound = promisers;
+        let binding = lower.take_while(|(_, proposal)| proposal.value != *adopted).find(|(_, proposal)| {
+            unbound = unbound.and_not(proposal.binding_voters());
+            unbound != promisers && !meets_every_majority(unbound, acceptors)
+        });
+        rules.require(SAFE_VALUE, binding.is_none(), || {
+            let (lower, proposal) = binding.expect("the rule is broken");
+            format!("its quorum has a vote for {:?} in ballot {lower:?}", proposal.value)
+        })
+    }
+
+    fn vote(&mut self, ballot: &B, slot: u64, rules: &mut RuleChecker<'_>) -> PaxosVerdict {
+        let node = rules.node();
+        let proposal = self.slots.get(&slot).and_then(|state| state.proposals.get(ballot));
+        rules
+            .require(WAS_PROPOSED, proposal.is_some(), || "no node has proposed in this ballot".to_owned())?;
+        if !proposal.is_some_and(|proposal| proposal.voters.and_not(proposal.lost).contains(node)) {
+            self.require_not_below(KEEPS_PROMISES, ballot, &only(slot), rules)?;
+            self.count_vote(node, ballot, slot);
+        }
+        Ok(())
+    }
+
+    fn count_vote(&mut self, node: NodeId, ballot: &B, slot: u64) {
+        let Some(proposal) = self.slot(slot).proposals.get_mut(ballot) else { return };
+        proposal.voters = proposal.voters.with(node);
+        proposal.lost = proposal.lost.without(node);
+        let votes = &mut self.duties(node).votes;
+        if votes.get(&slot) < Some(ballot) {
+            votes.insert(slot, ballot.clone());
+        }
+    }
+
+    /// Requires that the node has promised no higher ballot in any of `slots`. A vote is also a promise for its slot.
+    fn require_not_below(
+        &self,
+        rule: &str,
+        ballot: &B,
+        slots: &Range<u64>,
+        rules: &mut RuleChecker<'_>,
+    ) -> PaxosVerdict {
+        let duties = self.acceptors.get(&rules.node());
+        let promised = duties.and_then(|duties| highest_promise(&duties.promises, slots));
+        let voted = self.votes_of(rules.node(), slots).map(|(_, voted)| voted).max();
+        let highest = promised.max(voted).unwrap_or(ballot);
+        rules.require(rule, ballot >= highest, || {
+            let deed = if promised >= voted { "promised" } else { "voted in" };
+            format!("it has {deed} ballot {highest:?}")
+        })
+    }
+
+    fn decide(&mut self, slot: u64, value: V, rules: &mut RuleChecker<'_>) -> PaxosVerdict {
+        let state = self.slot(slot);
+        if let Some(decided) = &state.decided {
+            return rules.require(AGREEMENT, *decided == value, || format!("a node has decided {decided:?}"));
+        }
+        let mut proposals = state.proposals.values_mut().rev().filter(|proposal| proposal.value == value);
+        let chosen = proposals.find(|proposal| proposal.has_quorum());
+        rules.require(VOTE_QUORUM, chosen.is_some(), || {
+            "no majority has durably voted for this value in one ballot".to_owned()
+        })?;
+        if let Some(chosen) = chosen {
+            chosen.is_decided = true;
+        }
+        if !state.is_register {
+            state.decided = Some(value);
+        }
+        Ok(())
+    }
+
+    /// A restart is no step of Paxos, so it must leave every promise and every vote in force.
+    fn recover(
+        &self,
+        mut promises: Vec<(B, Range<u64>)>,
+        votes: &[PaxosVote<B, V>],
+        first_slot: u64,
+        rules: &mut RuleChecker<'_>,
+    ) -> PaxosVerdict {
+        let undecided = self.slots.range(..first_slot).find(|(_, state)| state.decided.is_none());
+        rules.require(DISCARDS_DECIDED, undecided.is_none(), || {
+            format!("no node has decided slot {}", undecided.expect("the rule is broken").0)
+        })?;
+        let kept: BTreeMap<u64, _> = votes.iter().map(|vote| (vote.slot, vote)).collect();
+        // An acceptor that has stored the decided value needs nothing else of its slot.
+        let is_settled = |slot: u64| {
+            slot < first_slot || kept.get(&slot).is_some_and(|vote| self.decided(slot) == Some(&vote.value))
+        };
+        for (slot, last) in self.votes_of(rules.node(), &(0..u64::MAX)) {
+            let is_kept = kept.get(slot).is_some_and(|vote| {
+                vote.ballot >= *last
+                    && self.proposed(*slot, &vote.ballot).is_none_or(|value| *value == vote.value)
+            });
+            rules.require(RECOVERS_VOTES, is_kept || is_settled(*slot), || {
+                format!("it has lost its vote of ballot {last:?} in slot {slot}")
+            })?;
+        }
+        promises.extend(votes.iter().map(|vote| (vote.ballot.clone(), only(vote.slot))));
+        for (ballot, slots) in
+            self.acceptors.get(&rules.node()).into_iter().flat_map(|duties| &duties.promises)
+        {
+            // The recovered promise can drop only where one of its ranges ends.
+            let edges = promises.iter().map(|(_, kept)| kept.end).chain([slots.start, first_slot]);
+            let lost = edges
+                .filter(|slot| slots.contains(slot) && !is_settled(*slot))
+                .find(|slot| highest_promise(&promises, &only(*slot)) < Some(ballot));
+            rules.require(RECOVERS_PROMISES, lost.is_none(), || {
+                format!("it has lost its promise of ballot {ballot:?} in slot {}", lost.unwrap_or_default())
+            })?;
+        }
+        Ok(())
+    }
+
+    fn slot(&mut self, slot: u64) -> &mut SpecifiedSlot<B, V> {
+        let empty = || SpecifiedSlot { proposals: BTreeMap::new(), is_register: false, decided: None };
+        self.slots.entry(slot).or_insert_with(empty)
+    }
+
+    fn duties(&mut self, node: NodeId) -> &mut AcceptorDuties<B> {
+        self.acceptors.entry(node).or_insert(AcceptorDuties { promises: Vec::new(), votes: BTreeMap::new() })
+    }
+
+    fn votes_of(&self, node: NodeId, slots: &Range<u64>) -> impl Iterator<Item = (&u64, &B)> {
+        let duties = self.acceptors.get(&node).filter(|_| !slots.is_empty());
+        duties.into_iter().flat_map(|duties| duties.votes.range(slots.clone()))
+    }
+
+    fn proposed(&self, slot: u64, ballot: &B) -> Option<&V> {
+        Some(&self.slots.get(&slot)?.proposals.get(ballot)?.value)
+    }
+
+    fn decided(&self, slot: u64) -> Option<&V> {
+        self.slots.get(&slot)?.decided.as_ref()
+    }
+}
+
+impl<B, V> Specification for PaxosSpecification<B, V>
+where
+    B: Ord + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
+    V: PartialEq + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
+{
+    type Step = PaxosStep<B, V>;
+
+    const NAME: &'static str = "Paxos";
+    const RULES: &'static [&'static str] = &[
+        OWN_BALLOTS,
+        BEGINS_ONCE,
+        PROMISES_HIGHER,
+        REPORTS_VOTES,
+        PROPOSES_ONCE,
+        SAME_ACCEPTORS,
+        PROMISE_QUORUM,
+        SAFE_VALUE,
+        WAS_PROPOSED,
+        KEEPS_PROMISES,
+        VOTE_QUORUM,
+        AGREEMENT,
+        RECOVERS_PROMISES,
+        RECOVERS_VOTES,
+        DISCARDS_DECIDED,
+    ];
+
+    fn step(&mut self, step: Self::Step, rules: &mut RuleChecker<'_>) -> Result<(), BrokenRule> {
+        match step {
+            PaxosStep::Prepares { ballot, slots } => self.prepare(ballot, slots, rules),
+            PaxosStep::Promises { ballot, slots, votes } => self.promise(ballot, slots, votes, rules),
+            PaxosStep::Proposes { ballot, slot, value, acceptors } => {
+                let adopted = value.clone();
+                self.propose(PaxosVote { slot, ballot, value }, &adopted, acceptors, rules)
+            }
+            PaxosStep::Replaces { ballot, slot, old, new, acceptors } => {
+                self.slot(slot).is_register = true;
+                self.propose(PaxosVote { slot, ballot, value: new }, &old, acceptors, rules)
+            }
+            PaxosStep::Votes { ballot, slot } => self.vote(&ballot, slot, rules),
+            PaxosStep::Decides { slot, value } => self.decide(slot, value, rules),
+            PaxosStep::Recovers { promises, votes, first_slot } => {
+                self.recover(promises, &votes, first_slot, rules)
+            }
+        }
+    }
+
+    fn lose_data(&mut self, node: NodeId) {
+        self.acceptors.remove(&node);
+        for phase in self.ballots.values_mut() {
+            phase.prepares.retain(|(owner, ..)| *owner != node);
+        }
+        for proposal in self.slots.values_mut().flat_map(|state| state.proposals.values_mut()) {
+            proposal.lost = proposal.lost.with(node);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
