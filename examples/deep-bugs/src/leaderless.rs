@@ -5,6 +5,7 @@
 use crate::durable::{GatedState, Recorded};
 use crate::registers::{RegisterRequest, RegisterResponse};
 use seedfast_protocol::prelude::*;
+use seedfast_protocol::{PaxosSpecification, PaxosStep, PaxosVote};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -46,6 +47,13 @@ const PROMISE_EXPIRY: Duration = Duration::from_millis(200);
 /// A round and its coordinator.
 type CasBallot = (u64, u8);
 type CasVote = (CasBallot, Option<u64>);
+type CasStep = PaxosStep<CasBallot, Option<u64>>;
+pub type CasSpecification = PaxosSpecification<CasBallot, Option<u64>>;
+
+/// Returns the vote of a register, unless it is the initial one.
+fn cast(key: u64, (ballot, value): CasVote) -> Option<PaxosVote<CasBallot, Option<u64>>> {
+    (ballot != CasBallot::default()).then_some(PaxosVote { slot: key, ballot, value })
+}
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum CasMessage {
@@ -128,6 +136,7 @@ impl CasPaxos {
         self.disk.write(CasRecord::Round(self.highest_round));
         let ballot = (self.highest_round, cx.node.0);
         self.attempt = Some(CasAttempt { key, ballot, ..CasAttempt::default() });
+        self.disk.log.step_when_durable(|| CasStep::Prepares { ballot, slots: key..key + 1 }, cx);
         self.send_to_acceptors(CasMessage::Prepare { key, ballot }, cx);
     }
 
@@ -200,20 +209,28 @@ impl TypedProcess for CasPaxos {
                 let Some(old) = self.admit(from, key, ballot, cx.now.monotonic) else { return };
                 let voted = if bug == LeaderlessBug::SingleBallot { old.promise } else { old.vote.0 };
                 self.disk.write(CasRecord::Register(key, CasRegister { promise: ballot, ..old }));
-                self.disk.send(from, CasMessage::Promise { key, ballot, vote: (voted, old.vote.1) });
+                let vote = (voted, old.vote.1);
+                let votes = || cast(key, vote).into_iter().collect();
+                let step = || CasStep::Promises { ballot, slots: key..key + 1, votes: votes() };
+                self.disk.log.step_when_durable(step, cx);
+                self.disk.send(from, CasMessage::Promise { key, ballot, vote });
             }
             CasMessage::Accept { key, vote } => {
                 let Some(old) = self.admit(from, key, vote.0, cx.now.monotonic) else { return };
                 let promise = if bug == LeaderlessBug::AcceptKeepsPromise { old.promise } else { vote.0 };
                 self.disk.write(CasRecord::Register(key, CasRegister { promise, vote }));
+                self.disk.log.step_when_durable(|| CasStep::Votes { ballot: vote.0, slot: key }, cx);
                 self.disk.send(from, CasMessage::Accepted { key, ballot: vote.0 });
             }
             CasMessage::Promise { key, ballot, vote } => {
                 let Some(attempt) = self.count(from, (key, ballot, false)) else { return };
                 attempt.vote = attempt.vote.max(vote);
                 if attempt.voters.len() >= cx.nodes.majority() {
-                    let vote = (ballot, written.or(attempt.vote.1));
+                    let old = attempt.vote.1;
+                    let vote = (ballot, written.or(old));
                     *attempt = CasAttempt { key, ballot, is_accepting: true, voters: PeerSet::EMPTY, vote };
+                    let step = CasStep::Replaces { ballot, slot: key, old, new: vote.1, acceptors: cx.nodes };
+                    self.disk.log.step_when_durable(|| step, cx);
                     self.send_to_acceptors(CasMessage::Accept { key, vote }, cx);
                 }
             }
@@ -221,6 +238,7 @@ impl TypedProcess for CasPaxos {
                 let Some(attempt) = self.count(from, (key, ballot, true)) else { return };
                 let is_weak = bug == LeaderlessBug::WeakRepair && written.is_none();
                 if is_weak || attempt.voters.len() >= cx.nodes.majority() {
+                    cx.step(|| CasStep::Decides { slot: key, value: attempt.vote.1 });
                     let read = RegisterResponse::Value(attempt.vote.1);
                     self.finish(written.map_or(read, |_| RegisterResponse::Written), cx);
                 }
@@ -239,6 +257,12 @@ impl TypedProcess for CasPaxos {
         if self.bug == LeaderlessBug::OverwrittenPromise {
             self.disk.state.registers.values_mut().for_each(|register| register.promise = register.vote.0);
         }
+        let registers = &self.disk.state.registers;
+        cx.step(|| CasStep::Recovers {
+            promises: registers.iter().map(|(&key, register)| (register.promise, key..key + 1)).collect(),
+            votes: registers.iter().filter_map(|(&key, register)| cast(key, register.vote)).collect(),
+            first_slot: 0,
+        });
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::clients::{BenchRequest, BenchResponse};
 use crate::gated_log::GatedLog;
 use seedfast_boundary::{Duration, Input, NodeId, PeerSet, Start, TimerId};
+use seedfast_protocol::{PaxosSpecification, PaxosStep, PaxosVote};
 use seedfast_typed::{Context, ReplyTo, TypedProcess};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -38,17 +39,37 @@ const TICK: TimerId = TimerId(1);
 type Decree = Option<(u16, u64)>;
 /// The ballot and the decree of the last vote in each slot.
 type SynodVotes = BTreeMap<usize, (u64, Decree)>;
+type SynodStep = PaxosStep<u64, Decree>;
+pub type SynodSpecification = PaxosSpecification<u64, Decree>;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum SynodMessage {
     Prepare { ballot: u64, first: usize },
-    Promise { ballot: u64, votes: SynodVotes },
+    Promise { ballot: u64, first: usize, votes: SynodVotes },
     Accept { ballot: u64, slot: usize, decree: Decree },
     Accepted { ballot: u64, slot: usize },
     Rejected { ballot: u64 },
     Heartbeat { ballot: u64, commit: usize },
     Fetch { first: usize },
     Decided { first: usize, decrees: Vec<Decree> },
+}
+
+/// Reports the step that a message announces, when the message leaves.
+fn announce(message: &SynodMessage, cx: &mut Context<SmallPaxos>) {
+    match *message {
+        SynodMessage::Prepare { ballot, first } => {
+            cx.step(|| SynodStep::Prepares { ballot, slots: first as u64..u64::MAX });
+        }
+        SynodMessage::Promise { ballot, first, ref votes } => {
+            cx.step(|| SynodStep::Promises { ballot, slots: first as u64..u64::MAX, votes: listed(votes) });
+        }
+        SynodMessage::Accepted { ballot, slot } => cx.step(|| SynodStep::Votes { ballot, slot: slot as u64 }),
+        _ => {}
+    }
+}
+
+fn listed(votes: &SynodVotes) -> Vec<PaxosVote<u64, Decree>> {
+    votes.iter().map(|(&slot, &(ballot, value))| PaxosVote { slot: slot as u64, ballot, value }).collect()
 }
 
 #[derive(Serialize, Deserialize)]
@@ -114,6 +135,7 @@ impl SmallPaxos {
     /// Sends a message after the pending writes, or with the bug `hasty` at once.
     fn send(&mut self, to: NodeId, message: SynodMessage, hasty: PaxosBug, cx: &mut Context<Self>) {
         if self.bug == hasty && to != cx.node {
+            announce(&message, cx);
             cx.send(to, &message);
         } else {
             self.log.send_when_durable(to, message);
@@ -158,7 +180,9 @@ impl SmallPaxos {
         let SynodRole::Leader { open } = &mut self.role else { return None };
         let slot = self.decided.len() + open.len();
         open.insert(slot, (decree, PeerSet::EMPTY));
-        let accept = SynodMessage::Accept { ballot: self.promised, slot, decree };
+        let (ballot, acceptors) = (self.promised, cx.nodes);
+        cx.step(|| SynodStep::Proposes { ballot, slot: slot as u64, value: decree, acceptors });
+        let accept = SynodMessage::Accept { ballot, slot, decree };
         cx.broadcast(&accept);
         self.receive(cx.node, accept, cx);
         Some(slot)
@@ -199,6 +223,7 @@ impl SmallPaxos {
     }
 
     fn apply(&mut self, decree: Decree, cx: &mut Context<Self>) {
+        cx.step(|| SynodStep::Decides { slot: self.decided.len() as u64, value: decree });
         self.decided.push(decree);
         cx.log(format_args!("applies {decree:?} at index {}", self.decided.len()));
         self.store.extend(decree);
@@ -252,9 +277,11 @@ impl TypedProcess for SmallPaxos {
         match message {
             Prepare { ballot, first } => {
                 let votes = self.votes.range(first..).map(|(slot, vote)| (*slot, *vote)).collect();
-                self.send(from, Promise { ballot, votes }, PaxosBug::VolatilePromise, cx);
+                self.send(from, Promise { ballot, first, votes }, PaxosBug::VolatilePromise, cx);
             }
-            Promise { ballot, votes } if ballot == self.promised || self.bug == PaxosBug::StalePromise => {
+            Promise { ballot, votes, .. }
+                if ballot == self.promised || self.bug == PaxosBug::StalePromise =>
+            {
                 self.on_promise(from, votes, cx)
             }
             Accept { ballot, slot, decree } => {
@@ -284,6 +311,7 @@ impl TypedProcess for SmallPaxos {
             return self.on_request(request, reply, cx);
         }
         while let Some((to, message)) = self.log.next_message() {
+            announce(&message, cx);
             if to == cx.node { self.receive(to, message, cx) } else { cx.send(to, &message) }
         }
         let Some(recovered) = self.log.input(&input, cx.out) else { return };
@@ -293,6 +321,8 @@ impl TypedProcess for SmallPaxos {
                 SynodRecord::Vote { ballot, slot, decree } => _ = self.votes.insert(slot, (ballot, decree)),
             }
         }
+        let promises = vec![(self.promised, 0..u64::MAX)];
+        cx.step(|| SynodStep::Recovers { promises, votes: listed(&self.votes), first_slot: 0 });
         self.timer(TICK, cx);
         Self::wait_for_leader(cx);
     }

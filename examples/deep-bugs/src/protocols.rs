@@ -2,8 +2,8 @@
 
 use crate::clients::{BenchRequest, BenchResponse};
 use crate::full_raft::{self, FullRaft, FullRaftBug, FullRaftRequest, Options};
-use crate::leaderless::{CasPaxos, LeaderlessBug};
-use crate::paxos::SmallPaxos;
+use crate::leaderless::{CasPaxos, CasSpecification, LeaderlessBug};
+use crate::paxos::{PaxosBug, SmallPaxos, SynodSpecification};
 use crate::raft::SmallRaft;
 use crate::registers;
 use crate::vr::{VrBug, VrReplica};
@@ -58,8 +58,9 @@ pub fn full_raft(options: Options) -> Protocol<FullRaft> {
     if options.leases { raft } else { assuming!(raft.safe_with_any_timing()) }
 }
 
-pub fn leaderless(bug: LeaderlessBug) -> Protocol<CasPaxos> {
+pub fn leaderless(bug: LeaderlessBug, has_specifications: bool) -> Protocol<CasPaxos> {
     let paxos = Protocol::new("leaderless", 3, move |_| CasPaxos::new(bug)).clients(3, registers::workload());
+    let paxos = if has_specifications { paxos.specification(CasSpecification::new()) } else { paxos };
     assuming!(paxos.tolerates(NodeLimit::Minority, LastingFault::ALL).safe_with_any_timing())
 }
 
@@ -93,6 +94,11 @@ pub fn small_zab(bug: ZabBug) -> Protocol<SmallZab> {
     small(move |batch| SmallZab::new(bug, batch))
         .eventually("commits", |log| log.since_heal().iter().any(|line| line.contains("applies")))
         .within(Duration::from_secs(5))
+}
+
+pub fn small_paxos(bug: PaxosBug, has_specifications: bool) -> Protocol<SmallPaxos> {
+    let paxos = small_store(move |batch| SmallPaxos::new(bug, batch));
+    if has_specifications { paxos.specification(SynodSpecification::new()) } else { paxos }
 }
 
 macro_rules! serves_registers {

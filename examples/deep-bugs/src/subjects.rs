@@ -51,7 +51,7 @@ impl BenchSubject {
     }
 }
 
-pub fn all() -> Vec<BenchSubject> {
+pub fn all(has_specifications: bool) -> Vec<BenchSubject> {
     let mut all = planted("raft", &raft::BUGS, |bug| on_seedfast(WithClients(raft_nodes(bug))));
     all.extend(planted("raft-logs", &raft::BUGS, |bug| {
         on_seedfast(without_clients(move |batch| SmallRaft::new(bug, batch, true)))
@@ -77,8 +77,12 @@ pub fn all() -> Vec<BenchSubject> {
         is_set_aside: false,
         ..subject
     }));
-    all.extend(ported().into_iter().map(|subject| BenchSubject { suite: "ported", ..subject }));
-    let unseen = planted("leaderless", &leaderless::BUGS, |bug| on_seedfast(protocols::leaderless(bug)));
+    all.extend(
+        ported(has_specifications).into_iter().map(|subject| BenchSubject { suite: "ported", ..subject }),
+    );
+    let unseen = planted("leaderless", &leaderless::BUGS, |bug| {
+        on_seedfast(protocols::leaderless(bug, has_specifications))
+    });
     all.extend(unseen.into_iter().map(|subject| BenchSubject {
         suite: "unseen",
         is_set_aside: !subject.is_control(),
@@ -115,12 +119,12 @@ fn with_assumptions() -> Vec<BenchSubject> {
 }
 
 /// The small protocols once more, as a user would test them.
-fn ported() -> Vec<BenchSubject> {
+fn ported(has_specifications: bool) -> Vec<BenchSubject> {
     let mut all = planted("ported-raft", &raft::BUGS, |bug| {
         on_seedfast(protocols::small_store(move |batch| SmallRaft::new(bug, batch, false)))
     });
     all.extend(planted("ported-paxos", &paxos::BUGS, |bug| {
-        on_seedfast(protocols::small_store(move |batch| SmallPaxos::new(bug, batch)))
+        on_seedfast(protocols::small_paxos(bug, has_specifications))
     }));
     all.extend(planted("ported-zab", &zab::BUGS, |bug| on_seedfast(protocols::small_zab(bug))));
     all
