@@ -38,6 +38,17 @@ pub(crate) enum QuorumMessage {
     Reply { round: u64, contents: VersionedValue },
 }
 
+/// The steps of the algorithm, which the specification in `simulation.rs` checks.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum RegisterStep {
+    /// The node has these contents, or newer ones, on its device.
+    Stores { key: u64, contents: VersionedValue },
+    /// The node responds to a client that has written or read these contents.
+    Responds { key: u64, contents: VersionedValue },
+    /// The node has read its registers from its device.
+    Recovers { registers: BTreeMap<u64, VersionedValue> },
+}
+
 /// A round that waits for a majority.
 struct QuorumRound {
     request: NodeRequest,
@@ -84,6 +95,10 @@ impl RegisterNode {
             self.rounds.insert(id, round);
             return;
         }
+        if round.is_storing {
+            let (NodeRequest::Put(key, _) | NodeRequest::Get(key)) = round.request;
+            cx.step(|| RegisterStep::Responds { key, contents: round.contents });
+        }
         let contents = match round.request {
             NodeRequest::Put(..) if round.is_storing => {
                 return cx.respond(round.client, &NodeResponse::Written);
@@ -128,6 +143,7 @@ impl TypedProcess for RegisterNode {
                     }
                     self.registers.insert(key, contents);
                 }
+                self.log.step_when_durable(|| RegisterStep::Stores { key, contents }, cx);
                 self.log.send_when_durable(from, &QuorumMessage::Reply { round, contents }, cx);
             }
         }
@@ -149,6 +165,7 @@ impl TypedProcess for RegisterNode {
         if event.is_recovery {
             self.registers = event.checkpoint.unwrap_or_default();
             self.registers.extend(event.records);
+            cx.step(|| RegisterStep::Recovers { registers: self.registers.clone() });
         }
         if self.log.needs_checkpoint()
             && let Err(error) = self.log.checkpoint(&self.registers)
