@@ -239,6 +239,11 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
     ) -> PaxosVerdict {
         let PaxosVote { slot, ballot, value } = vote;
         self.require_own(&ballot, &only(slot), rules)?;
+        // A sole acceptor sends nothing, so it may lead before its promise is durable, and only its vote commits it.
+        if acceptors == PeerSet::one(rules.node()) {
+            let proposals = &mut self.slot(slot).proposals;
+            proposals.retain(|other, proposal| *other != ballot || !proposal.voters.is_empty());
+        }
         let former = self.proposed(slot, &ballot);
         rules.require(PROPOSES_ONCE, former.is_none_or(|former| *former == value), || {
             format!("this ballot has proposed {:?}", former.expect("the rule is broken"))
@@ -264,6 +269,7 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
     ) -> PaxosVerdict {
         let promises = self.ballots.get(ballot).into_iter().flat_map(|phase| &phase.promises);
         let promisers = promises.filter(|(_, slots)| slots.contains(&slot)).map(|(node, _)| *node).collect();
+        let promisers = if acceptors == PeerSet::one(rules.node()) { acceptors } else { promisers };
         let precedes_all_prepared = self.ballots.keys().next().is_none_or(|lowest| ballot < lowest);
         let state = self.slot(slot);
         if !state.is_register {
@@ -305,8 +311,10 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
         let Some(proposal) = self.slot(slot).proposals.get_mut(ballot) else { return };
         proposal.voters = proposal.voters.with(node);
         proposal.lost = proposal.lost.without(node);
+        // No decision relies on a vote that comes after it, so an acceptor need not store that vote.
+        let is_needed = self.decided(slot).is_none();
         let votes = &mut self.duties(node).votes;
-        if votes.get(&slot) < Some(ballot) {
+        if is_needed && votes.get(&slot) < Some(ballot) {
             votes.insert(slot, ballot.clone());
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! Every block is run, applied, or compared with the sources. Seeds and process ids differ from those on the page, so
 //! they are taken from the output, as a reader does. The crate then runs the commands of the manual's workflow for CI.
+//! The guide to specifications is followed in the same way, in a second crate that shares the build.
 
 use super::tutorial::changed;
 use super::{ExpectedVerdict, empty_directory, labelled, markdown, transcript};
@@ -12,8 +13,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub(super) const PAGE: &str = "docs/protocols/tutorial.md";
-/// The first line of the page that a reader types.
-const CREATION: &str = "seedfast new raft && cd raft\n";
+/// The guide that plants a bug in the template, and the heading from which on it is not followed.
+const SPECIFYING_PAGE: &str = "docs/protocols/specifying.md";
+const NEEDS_JAVA: &str = "## Check a run with TLC";
 /// The page whose first workflow is for this crate.
 const CI_PAGE: &str = "docs/simulating/ci.md";
 /// The sizes in that workflow, and the smaller ones with which it runs here. It also reuses the build of the tutorial.
@@ -53,15 +55,31 @@ pub(crate) fn run(args: &RaftTutorialArgs) -> TaskResult {
 pub(super) fn run_from(binary: &Path, patches: Option<&Path>) -> TaskResult {
     let place = empty_directory("raft")?;
     shell::run(shell::command("ln").arg("-s").arg(shell::root()).arg(place.path().join("seedfast")))?;
-    let mut reader = ReaderShell { directory: place.path().join("raft"), printed: String::new(), job: None };
-    let page = shell::read(&shell::root().join(PAGE))?;
-    let mut parts = page.split("```");
+    let reader = follow_page(PAGE, "raft", binary, place.path(), patches)?;
+    if patches.is_none() {
+        follow_page(SPECIFYING_PAGE, "registers", binary, place.path(), None)?;
+    }
+    reader.run_workflow()
+}
+
+/// Follows a page whose first block creates the crate `name` in `place`.
+fn follow_page(
+    path: &str,
+    name: &str,
+    binary: &Path,
+    place: &Path,
+    patches: Option<&Path>,
+) -> TaskResult<ReaderShell> {
+    let mut reader = ReaderShell { directory: place.join(name), printed: String::new(), job: None };
+    let creation = format!("seedfast new {name} && cd {name}\n");
+    let page = shell::read(&shell::root().join(path))?;
+    let mut parts = page.split(NEEDS_JAVA).next().unwrap_or_default().split("```");
     while let (Some(prose), Some(fenced)) = (parts.next(), parts.next()) {
         let (language, block) = fenced.split_once('\n').unwrap_or_default();
-        let source = || between(prose, "`src/", "`").map(|name| place.path().join("raft/src").join(name));
+        let source = || between(prose, "`src/", "`").map(|file| place.join(name).join("src").join(file));
         match language {
-            "sh" if let Some(rest) = block.strip_prefix(CREATION) => {
-                shell::run(shell::command(binary).args(["new", "raft", "--in"]).arg(place.path()))?;
+            "sh" if let Some(rest) = block.strip_prefix(&creation) => {
+                shell::run(shell::command(binary).args(["new", name, "--in"]).arg(place))?;
                 if let Some(patches) = patches {
                     reader.use_packages(patches)?;
                 }
@@ -78,12 +96,12 @@ pub(super) fn run_from(binary: &Path, patches: Option<&Path>) -> TaskResult {
             }
             _ => {
                 return failed(format!(
-                    "{PAGE} has a block that is no step, and not in the sources:\n{block}"
+                    "{path} has a block that is no step, and not in the sources:\n{block}"
                 ));
             }
         }
     }
-    reader.run_workflow()
+    Ok(reader)
 }
 
 fn target() -> PathBuf {
@@ -124,7 +142,9 @@ impl ReaderShell {
             return failed(format!("`{line}` ended with {}:\n{printed}", output.status));
         }
         if let Some(missing) = transcript::first_missing(shown, phrases, &printed) {
-            return failed(format!("{PAGE} shows `{missing}`, but the output is:\n{printed}"));
+            return failed(format!(
+                "the page shows `{missing}` after `{line}`, but the output is:\n{printed}"
+            ));
         }
         self.printed += &printed;
         Ok(())

@@ -221,6 +221,22 @@ fn a_decided_value_may_replace_a_vote() {
 }
 
 #[test]
+fn a_vote_after_the_decision_need_not_be_stored() {
+    let mut story = PaxosStory::chosen();
+    story.allow(0, decides(0, 'a')).allow(2, votes(1, 0)).restart(2).allow(2, recovers(&[], &[], 0));
+    story.restart(1).forbid(1, recovers(&[(1, ALL)], &[], 0), RECOVERS_VOTES);
+}
+
+#[test]
+fn a_sole_acceptor_is_bound_only_by_its_votes() {
+    let alone = |ballot, value| StoryStep::Proposes { ballot, slot: 0, value, acceptors: PeerSet::first(1) };
+    let mut story = PaxosStory::new();
+    story.elect(0, 1, &[0]).allow(0, alone(2, 'a')).restart(0).allow(0, alone(2, 'b'));
+    story.forbid(0, decides(0, 'b'), VOTE_QUORUM).allow(0, votes(2, 0));
+    story.forbid(0, alone(2, 'a'), PROPOSES_ONCE).forbid(0, alone(3, 'a'), SAFE_VALUE);
+}
+
+#[test]
 fn each_slot_has_its_own_acceptors() {
     let acceptors = [1, 2, 3, 4, 5].map(NodeId).into_iter().collect();
     let in_slot = |slot| StoryStep::Proposes { ballot: 1, slot, value: 'b', acceptors };
