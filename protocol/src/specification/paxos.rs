@@ -70,7 +70,8 @@ pub struct PaxosVote<B, V> {
 pub struct PaxosSpecification<B, V> {
     ballots: BTreeMap<B, PhaseOne>,
     slots: BTreeMap<u64, SpecifiedSlot<B, V>>,
-    acceptors: BTreeMap<NodeId, AcceptorDuties<B>>,
+    /// The promises that each node has announced since it got its device, without those that later ones imply.
+    promises: BTreeMap<NodeId, Vec<(B, Range<u64>)>>,
 }
 
 /// Who has begun a ballot and who has promised it. Slots may use the same ballot independently.
@@ -94,28 +95,42 @@ struct SpecifiedProposal<V> {
     /// They are unknown if a crash has swallowed the proposal's step.
     acceptors: Option<PeerSet>,
     voters: PeerSet,
-    /// The voters that have lost their disks since.
-    lost: PeerSet,
+    /// The voters that have to keep their votes: all but those that voted after the decision, or have lost their disks.
+    keepers: PeerSet,
     is_decided: bool,
 }
 
-/// What a node has announced since it got its device.
-#[derive(Clone, Debug)]
-struct AcceptorDuties<B> {
-    promises: Vec<(B, Range<u64>)>,
-    /// The ballot of the last vote in each slot.
-    votes: BTreeMap<u64, B>,
+impl<B, V> Default for SpecifiedSlot<B, V> {
+    fn default() -> Self {
+        SpecifiedSlot { proposals: BTreeMap::new(), is_register: false, decided: None }
+    }
+}
+
+impl<B: Ord, V> SpecifiedSlot<B, V> {
+    /// Returns the ballot of the last vote that `node` has to keep.
+    fn last_vote(&self, node: NodeId) -> Option<&B> {
+        let mut proposals = self.proposals.iter().rev();
+        proposals.find(|(_, proposal)| proposal.keepers.contains(node)).map(|(ballot, _)| ballot)
+    }
+
+    fn count_vote(&mut self, node: NodeId, ballot: &B) {
+        let Some(proposal) = self.proposals.get_mut(ballot) else { return };
+        proposal.voters = proposal.voters.with(node);
+        if self.decided.is_none() {
+            proposal.keepers = proposal.keepers.with(node);
+        }
+    }
 }
 
 impl<V> SpecifiedProposal<V> {
     fn new(value: V, acceptors: Option<PeerSet>) -> Self {
         let none = PeerSet::EMPTY;
-        SpecifiedProposal { value, acceptors, voters: none, lost: none, is_decided: false }
+        SpecifiedProposal { value, acceptors, voters: none, keepers: none, is_decided: false }
     }
 
     /// Returns the voters whose votes bind later ballots. Recovery from a lost disk needs to restore only decided values.
     fn binding_voters(&self) -> PeerSet {
-        if self.is_decided { self.voters } else { self.voters.and_not(self.lost) }
+        if self.is_decided { self.voters } else { self.keepers }
     }
 
     fn has_quorum(&self) -> bool {
@@ -130,6 +145,17 @@ fn overlap(one: &Range<u64>, other: &Range<u64>) -> bool {
 /// Returns the highest ballot that is promised in any of `slots`.
 fn highest_promise<'a, B: Ord>(promises: &'a [(B, Range<u64>)], slots: &Range<u64>) -> Option<&'a B> {
     promises.iter().filter(|(_, promised)| overlap(promised, slots)).map(|(ballot, _)| ballot).max()
+}
+
+/// Requires that `ballot` is not below the `highest` that the node has promised. A vote is also a promise for its slot.
+fn require_not_below<B: Ord + Debug>(
+    rule: &str,
+    ballot: &B,
+    highest: Option<&B>,
+    rules: &mut RuleChecker<'_>,
+) -> PaxosVerdict {
+    let highest = highest.unwrap_or(ballot);
+    rules.require(rule, ballot >= highest, || format!("it has promised or voted in ballot {highest:?}"))
 }
 
 fn only(slot: u64) -> Range<u64> {
@@ -150,7 +176,7 @@ impl<B, V> Default for PaxosSpecification<B, V> {
 impl<B, V> PaxosSpecification<B, V> {
     /// Returns the specification with all its rules.
     pub fn new() -> Self {
-        PaxosSpecification { ballots: BTreeMap::new(), slots: BTreeMap::new(), acceptors: BTreeMap::new() }
+        PaxosSpecification { ballots: BTreeMap::new(), slots: BTreeMap::new(), promises: BTreeMap::new() }
     }
 }
 
@@ -189,16 +215,18 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
         for vote in &votes {
             self.reveal(vote, rules)?;
         }
-        self.require_not_below(PROMISES_HIGHER, &ballot, &slots, rules)?;
+        let promised = self.promises.get(&node).and_then(|promises| highest_promise(promises, &slots));
+        let voted = self.last_votes(node, &slots).map(|(_, last)| last).max();
+        require_not_below(PROMISES_HIGHER, &ballot, promised.max(voted), rules)?;
         let reported: BTreeMap<u64, &B> = votes.iter().map(|vote| (vote.slot, &vote.ballot)).collect();
-        for (slot, last) in self.votes_of(node, &slots) {
+        for (slot, last) in self.last_votes(node, &slots) {
             // A snapshot may have replaced a decided slot. Its votes still bind the proposer.
             let is_reported = reported.get(slot) == Some(&last) || self.decided(*slot).is_some();
             rules.require(REPORTS_VOTES, is_reported, || {
                 format!("its last vote in slot {slot} is in ballot {last:?}")
             })?;
         }
-        let promises = &mut self.duties(node).promises;
+        let promises = self.promises.entry(node).or_default();
         promises
             .retain(|(old, covered)| *old > ballot || covered.start < slots.start || covered.end > slots.end);
         promises.push((ballot.clone(), slots.clone()));
@@ -224,7 +252,7 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
             format!("ballot {ballot:?} has not proposed {value:?} in slot {slot}")
         })?;
         if was_proposed {
-            self.count_vote(node, ballot, *slot);
+            self.slot(*slot).count_vote(node, ballot);
         }
         Ok(())
     }
@@ -297,44 +325,15 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
 
     fn vote(&mut self, ballot: &B, slot: u64, rules: &mut RuleChecker<'_>) -> PaxosVerdict {
         let node = rules.node();
-        let proposal = self.slots.get(&slot).and_then(|state| state.proposals.get(ballot));
-        rules
-            .require(WAS_PROPOSED, proposal.is_some(), || "no node has proposed in this ballot".to_owned())?;
-        if !proposal.is_some_and(|proposal| proposal.voters.and_not(proposal.lost).contains(node)) {
-            self.require_not_below(KEEPS_PROMISES, ballot, &only(slot), rules)?;
-            self.count_vote(node, ballot, slot);
+        let state = self.slots.entry(slot).or_default();
+        let voters = state.proposals.get(ballot).map(|proposal| proposal.voters);
+        rules.require(WAS_PROPOSED, voters.is_some(), || "no node has proposed in this ballot".to_owned())?;
+        if !voters.is_some_and(|voters| voters.contains(node)) {
+            let promised = self.promises.get(&node).and_then(|all| highest_promise(all, &only(slot)));
+            require_not_below(KEEPS_PROMISES, ballot, promised.max(state.last_vote(node)), rules)?;
         }
+        state.count_vote(node, ballot);
         Ok(())
-    }
-
-    fn count_vote(&mut self, node: NodeId, ballot: &B, slot: u64) {
-        let Some(proposal) = self.slot(slot).proposals.get_mut(ballot) else { return };
-        proposal.voters = proposal.voters.with(node);
-        proposal.lost = proposal.lost.without(node);
-        // No decision relies on a vote that comes after it, so an acceptor need not store that vote.
-        let is_needed = self.decided(slot).is_none();
-        let votes = &mut self.duties(node).votes;
-        if is_needed && votes.get(&slot) < Some(ballot) {
-            votes.insert(slot, ballot.clone());
-        }
-    }
-
-    /// Requires that the node has promised no higher ballot in any of `slots`. A vote is also a promise for its slot.
-    fn require_not_below(
-        &self,
-        rule: &str,
-        ballot: &B,
-        slots: &Range<u64>,
-        rules: &mut RuleChecker<'_>,
-    ) -> PaxosVerdict {
-        let duties = self.acceptors.get(&rules.node());
-        let promised = duties.and_then(|duties| highest_promise(&duties.promises, slots));
-        let voted = self.votes_of(rules.node(), slots).map(|(_, voted)| voted).max();
-        let highest = promised.max(voted).unwrap_or(ballot);
-        rules.require(rule, ballot >= highest, || {
-            let deed = if promised >= voted { "promised" } else { "voted in" };
-            format!("it has {deed} ballot {highest:?}")
-        })
     }
 
     fn decide(&mut self, slot: u64, value: V, rules: &mut RuleChecker<'_>) -> PaxosVerdict {
@@ -373,7 +372,7 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
         let is_settled = |slot: u64| {
             slot < first_slot || kept.get(&slot).is_some_and(|vote| self.decided(slot) == Some(&vote.value))
         };
-        for (slot, last) in self.votes_of(rules.node(), &(0..u64::MAX)) {
+        for (slot, last) in self.last_votes(rules.node(), &(0..u64::MAX)) {
             let is_kept = kept.get(slot).is_some_and(|vote| {
                 vote.ballot >= *last
                     && self.proposed(*slot, &vote.ballot).is_none_or(|value| *value == vote.value)
@@ -383,9 +382,7 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
             })?;
         }
         promises.extend(votes.iter().map(|vote| (vote.ballot.clone(), only(vote.slot))));
-        for (ballot, slots) in
-            self.acceptors.get(&rules.node()).into_iter().flat_map(|duties| &duties.promises)
-        {
+        for (ballot, slots) in self.promises.get(&rules.node()).into_iter().flatten() {
             // The recovered promise can drop only where one of its ranges ends.
             let edges = promises.iter().map(|(_, kept)| kept.end).chain([slots.start, first_slot]);
             let lost = edges
@@ -399,17 +396,12 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
     }
 
     fn slot(&mut self, slot: u64) -> &mut SpecifiedSlot<B, V> {
-        let empty = || SpecifiedSlot { proposals: BTreeMap::new(), is_register: false, decided: None };
-        self.slots.entry(slot).or_insert_with(empty)
+        self.slots.entry(slot).or_default()
     }
 
-    fn duties(&mut self, node: NodeId) -> &mut AcceptorDuties<B> {
-        self.acceptors.entry(node).or_insert(AcceptorDuties { promises: Vec::new(), votes: BTreeMap::new() })
-    }
-
-    fn votes_of(&self, node: NodeId, slots: &Range<u64>) -> impl Iterator<Item = (&u64, &B)> {
-        let duties = self.acceptors.get(&node).filter(|_| !slots.is_empty());
-        duties.into_iter().flat_map(|duties| duties.votes.range(slots.clone()))
+    fn last_votes(&self, node: NodeId, slots: &Range<u64>) -> impl Iterator<Item = (&u64, &B)> {
+        let states = self.slots.range(slots.start..slots.end.max(slots.start));
+        states.filter_map(move |(slot, state)| Some((slot, state.last_vote(node)?)))
     }
 
     fn proposed(&self, slot: u64, ballot: &B) -> Option<&V> {
@@ -468,12 +460,12 @@ where
     }
 
     fn lose_data(&mut self, node: NodeId) {
-        self.acceptors.remove(&node);
+        self.promises.remove(&node);
         for phase in self.ballots.values_mut() {
             phase.prepares.retain(|(owner, ..)| *owner != node);
         }
         for proposal in self.slots.values_mut().flat_map(|state| state.proposals.values_mut()) {
-            proposal.lost = proposal.lost.with(node);
+            proposal.keepers = proposal.keepers.without(node);
         }
     }
 }

@@ -264,7 +264,7 @@ fn a_lost_disk_excuses_only_undecided_votes() {
     story.wipe(1).elect(2, 2, &[1, 2]);
     story.forbid(2, proposes(2, 0, 'c'), SAFE_VALUE).allow(2, proposes(2, 1, 'c'));
 
-    story.forbid(1, votes(1, 1), KEEPS_PROMISES).allow(1, votes(2, 1));
+    story.allow(0, proposes(1, 2, 'd')).forbid(1, votes(1, 2), KEEPS_PROMISES).allow(1, votes(2, 1));
     story.restart(1).forbid(1, recovers(&[(2, ALL)], &[], 0), RECOVERS_VOTES);
 }
 
