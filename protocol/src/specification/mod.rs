@@ -4,6 +4,10 @@
 //! their steps with `cx.step` and [`TypedLog::step_when_durable`](crate::TypedLog::step_when_durable). Nothing here
 //! needs the feature `sim`, except for adding a specification to a `Protocol`.
 
+mod raft;
+
+pub use raft::{RaftSpecification, RaftStep};
+
 use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

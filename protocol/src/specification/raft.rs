@@ -1,0 +1,500 @@
+//! The safety rules of Raft. Sections and figures are those of Ongaro and Ousterhout, "In Search of an Understandable
+//! Consensus Algorithm (Extended Version)", 2014. "Dissertation" is Ongaro's "Consensus: Bridging Theory and Practice".
+//!
+//! An index and a term identify an entry and all entries before it (section 5.3). So the logs of all leaders form one
+//! tree, each node's log is the path to its last entry, and snapshots need no state of their own.
+
+mod steps;
+#[cfg(test)]
+mod tests;
+mod tree;
+
+pub use steps::RaftStep;
+
+use super::{BrokenRule, RuleChecker, Specification};
+use seedfast_boundary::{Incarnation, NodeId, PeerSet};
+use std::collections::BTreeMap;
+use tree::{LeaderTerm, LogPosition, LogTree, VoterSet};
+
+type RuleResult = Result<(), BrokenRule>;
+
+/// The specification of Raft, for nodes that report each [`RaftStep`]. `docs/protocols/raft-specification.md` lists its rules.
+#[derive(Clone, Debug, Default)]
+pub struct RaftSpecification {
+    /// The number of steps so far, which orders reads and their confirmations.
+    now: u64,
+    tree: LogTree,
+    nodes: BTreeMap<NodeId, RaftNodeView>,
+    /// By term and voter: the candidate, and what the voter had acknowledged. A lost disk does not take a vote back.
+    votes: BTreeMap<(u64, NodeId), (NodeId, LogPosition)>,
+    first_voters: Option<VoterSet>,
+}
+
+/// What a node has reported since it last lost its disk.
+#[derive(Clone, Debug, Default)]
+struct RaftNodeView {
+    incarnation: Option<Incarnation>,
+    /// The highest term that is known to be durable, and its vote in that term.
+    term: u64,
+    vote: Option<NodeId>,
+    last: LogPosition,
+    /// The entries that it must keep: those that it has acknowledged, unless a later leader lacks them.
+    acknowledged: LogPosition,
+    committed: LogPosition,
+    /// The terms that this incarnation has led.
+    led: Vec<u64>,
+    reads: BTreeMap<u64, BegunRead>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct BegunRead {
+    /// The number of its first step, and the highest index that was committed by then.
+    began: u64,
+    committed: u64,
+    is_granted: bool,
+}
+
+impl Specification for RaftSpecification {
+    type Step = RaftStep;
+
+    const NAME: &'static str = "Raft";
+
+    const RULES: &'static [&'static str] = &[
+        "recovers first",
+        "acts in no earlier term",
+        "has the entries that it names",
+        "logs match",
+        "leader only appends",
+        "keeps acknowledged entries",
+        "commits agree",
+        "commits with a quorum",
+        "commits by an entry of its term",
+        "installs only committed entries",
+        "votes once in a term",
+        "is elected by a quorum",
+        "is as up to date as its voters",
+        "one leader in a term",
+        "leader has all commits",
+        "recovers its term and vote",
+        "recovers acknowledged entries",
+        "counts the latest voters",
+        "changes members one at a time",
+        "commits before it changes members",
+        "old and new quorums overlap",
+        "confirms a read with a quorum",
+        "reads as the latest leader",
+        "reads all earlier commits",
+    ];
+
+    fn step(&mut self, step: RaftStep, rules: &mut RuleChecker<'_>) -> RuleResult {
+        self.now += 1;
+        let has_recovered =
+            self.nodes.entry(rules.node()).or_default().incarnation == Some(rules.incarnation());
+        rules.require(
+            "recovers first",
+            has_recovered || matches!(step, RaftStep::Recovers { .. }),
+            || "it has not reported `Recovers` since it started".to_owned(),
+        )?;
+        match step {
+            RaftStep::Recovers { term, vote, last_index, last_term } => {
+                self.recover(term, vote, LogPosition { term: last_term, index: last_index }, rules)
+            }
+            RaftStep::Votes { term, candidate } => self.vote(term, candidate, rules),
+            RaftStep::Leads { term } => self.lead(term, self.own(rules).last, rules),
+            RaftStep::Appends { index, terms } => self.append(index, &terms, rules),
+            RaftStep::Installs { index, term } => self.install(LogPosition { term, index }, rules),
+            RaftStep::Acknowledges { term, index } => self.acknowledge(term, index, rules),
+            RaftStep::Commits { index } => self.commit(index, rules),
+            RaftStep::ChangesMembers { index, voters, outgoing } => {
+                self.change_members(VoterSet { index, voters, outgoing }, rules)
+            }
+            RaftStep::Follows { term } => self.follow(term, 0, rules),
+            RaftStep::BeginsRead { id } => self.begin_read(id, rules),
+            RaftStep::GrantsRead { id, index } => self.grant_read(id, index, rules),
+        }
+    }
+
+    fn lose_data(&mut self, node: NodeId) {
+        self.nodes.remove(&node);
+    }
+}
+
+impl RaftSpecification {
+    /// Returns the specification, with all its rules.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    fn own(&self, rules: &RuleChecker<'_>) -> &RaftNodeView {
+        &self.nodes[&rules.node()]
+    }
+
+    fn own_mut(&mut self, rules: &RuleChecker<'_>) -> &mut RaftNodeView {
+        self.nodes.entry(rules.node()).or_default()
+    }
+
+    /// Returns the last term that this incarnation has led.
+    fn own_term(&self, rules: &RuleChecker<'_>) -> Option<(u64, &LeaderTerm)> {
+        let term = *self.own(rules).led.last()?;
+        Some((term, self.tree.terms.get(&term)?))
+    }
+
+    /// Figure 2: a node rejects what belongs to an earlier term, and a leader steps down.
+    fn require_current(&self, term: u64, rules: &mut RuleChecker<'_>) -> RuleResult {
+        let current = self.own(rules).term;
+        rules.require("acts in no earlier term", term >= current, || {
+            format!("it acts in term {term}, and has reached term {current}")
+        })
+    }
+
+    fn own_entry(&self, index: u64, rules: &mut RuleChecker<'_>) -> Result<LogPosition, BrokenRule> {
+        let last = self.own(rules).last;
+        rules.require("has the entries that it names", index <= last.index, || {
+            format!("its log ends at {last}")
+        })?;
+        Ok(self.tree.entry(last, index))
+    }
+
+    /// Figure 2: the term, the vote and the log are on stable storage before a node responds.
+    fn recover(
+        &mut self,
+        term: u64,
+        vote: Option<NodeId>,
+        last: LogPosition,
+        rules: &mut RuleChecker<'_>,
+    ) -> RuleResult {
+        let node = rules.node();
+        let former = std::mem::take(self.own_mut(rules));
+        let has_vote = term == former.term && former.vote.is_none_or(|given| vote == Some(given));
+        rules.require("recovers its term and vote", term > former.term || has_vote, || {
+            match former.vote {
+                Some(candidate) => format!("it has voted for {candidate} in term {}", former.term),
+                None => format!("it has reached term {}", former.term),
+            }
+        })?;
+        for &led in &former.led {
+            let is_lost = led > term.max(last.term);
+            let has_followers = self.tree.terms.get(&led).is_some_and(LeaderTerm::has_followers);
+            rules.require("recovers its term and vote", !(is_lost && has_followers), || {
+                format!("other nodes have followed it in term {led}")
+            })?;
+            // An only voter wins and commits before anything is durable. What it loses unseen has never happened.
+            self.tree.revoke_local_commit(led, last);
+            if is_lost {
+                self.tree.terms.remove(&led);
+            }
+        }
+        if self.tree.terms.is_empty() && last.index > 0 {
+            self.tree.terms.insert(last.term, LeaderTerm::founding(last));
+        }
+        rules.require("logs match", self.tree.exists(last), || format!("no leader has appended {last}"))?;
+        let acknowledged = former.acknowledged;
+        rules.require("recovers acknowledged entries", self.tree.contains(last, acknowledged), || {
+            format!("it has acknowledged {acknowledged}")
+        })?;
+        let incarnation = Some(rules.incarnation());
+        *self.own_mut(rules) =
+            RaftNodeView { incarnation, term, vote, last, acknowledged, ..RaftNodeView::default() };
+        // A crash may have discarded the steps of a write that became durable.
+        if let Some(candidate) = vote {
+            self.votes.entry((term, node)).or_insert((candidate, acknowledged));
+        }
+        if last.term == term { self.acknowledge(term, last.index, rules) } else { Ok(()) }
+    }
+
+    /// Section 5.2.
+    fn vote(&mut self, term: u64, candidate: NodeId, rules: &mut RuleChecker<'_>) -> RuleResult {
+        self.require_current(term, rules)?;
+        let own = self.own_mut(rules);
+        own.term = term;
+        own.vote = Some(candidate);
+        let vote = (candidate, own.acknowledged);
+        let (given, _) = *self.votes.entry((term, rules.node())).or_insert(vote);
+        rules.require("votes once in a term", given == candidate, || format!("it has voted for {given}"))
+    }
+
+    /// Returns the voters of a candidate, each with what it had acknowledged.
+    fn voters(&self, term: u64, candidate: NodeId) -> impl Iterator<Item = (NodeId, LogPosition)> {
+        let votes = self.votes.range((term, NodeId(0))..=(term, NodeId(u8::MAX)));
+        votes.filter(move |(_, vote)| vote.0 == candidate).map(|((_, voter), vote)| (*voter, vote.1))
+    }
+
+    /// Returns the term that a node would begin with this log, and its votes.
+    fn candidacy(&self, term: u64, log: LogPosition, rules: &RuleChecker<'_>) -> (LeaderTerm, PeerSet) {
+        let founders = VoterSet { index: 0, voters: rules.founders(), outgoing: PeerSet::EMPTY };
+        let first_voters = self.first_voters.unwrap_or(founders);
+        let votes = self.voters(term, rules.node()).map(|(voter, _)| voter).collect();
+        (self.tree.branch(rules.node(), log, first_voters, self.now), votes)
+    }
+
+    /// Sections 5.2 and 5.4.1, with Election Safety and Leader Completeness of figure 3.
+    fn lead(&mut self, term: u64, log: LogPosition, rules: &mut RuleChecker<'_>) -> RuleResult {
+        let node = rules.node();
+        if self.own(rules).led.contains(&term) {
+            return Ok(());
+        }
+        self.require_current(term, rules)?;
+        self.own_mut(rules).led.push(term);
+        if let Some(former) = self.tree.terms.get(&term) {
+            // A restarted leader may resume its term if it still has all its entries.
+            let resumes = former.leader == Some(node) && former.last == log;
+            return rules.require("one leader in a term", resumes, || match former.leader {
+                Some(leader) => format!("{leader} has led it, with a log that ends at {}", former.last),
+                None => "the founders' first entries have this term".to_owned(),
+            });
+        }
+        rules.require("acts in no earlier term", term > log.term, || format!("its log ends at {log}"))?;
+        let (won, votes) = self.candidacy(term, log, rules);
+        require_quorum("is elected by a quorum", &won, votes, log.index, rules)?;
+        for (voter, acknowledged) in self.voters(term, node) {
+            rules.require("is as up to date as its voters", log >= acknowledged, || {
+                format!("its log ends at {log}, and its voter {voter} has acknowledged {acknowledged}")
+            })?;
+        }
+        // Votes can arrive late, so later terms may already have commits.
+        let committed = self.tree.committed_before(term);
+        rules.require("leader has all commits", self.tree.contains(log, committed), || {
+            format!("its log ends at {log}, and lacks the committed {committed}")
+        })?;
+        for other in self.nodes.values_mut().filter(|other| other.term <= term) {
+            other.acknowledged = self.tree.common(other.acknowledged, log);
+        }
+        self.tree.terms.insert(term, won);
+        Ok(())
+    }
+
+    /// Section 5.3, with Log Matching of figure 3.
+    fn append(&mut self, first: u64, terms: &[u64], rules: &mut RuleChecker<'_>) -> RuleResult {
+        let node = rules.node();
+        let mut last = self.own_entry(first.saturating_sub(1), rules)?;
+        for (offset, &term) in (0..).zip(terms) {
+            let entry = LogPosition { term, index: first.saturating_add(offset) };
+            // The adapter of a library may notice an election only after the first entry.
+            if !self.tree.terms.contains_key(&term) {
+                let (won, votes) = self.candidacy(term, last, rules);
+                if won.has_quorum(votes) {
+                    self.lead(term, last, rules)?;
+                }
+            }
+            if self.own_term(rules).is_some_and(|(led, state)| led == term && entry.index > state.last.index)
+            {
+                self.require_current(term, rules)?;
+                self.tree.extend(entry);
+            }
+            rules.require("logs match", self.tree.exists(entry), || {
+                format!("no leader has appended {entry}")
+            })?;
+            let previous = self.tree.entry(entry, entry.index.saturating_sub(1));
+            rules.require("logs match", previous == last, || {
+                format!("it puts {entry} after {last}, and its leader has put it after {previous}")
+            })?;
+            if let Some(state) = self.tree.terms.get_mut(&term) {
+                state.note_copy(node);
+            }
+            last = entry;
+        }
+        self.replace_log(last, rules)
+    }
+
+    /// Section 7.
+    fn install(&mut self, last: LogPosition, rules: &mut RuleChecker<'_>) -> RuleResult {
+        let committed = self.tree.committed();
+        rules.require("installs only committed entries", self.tree.contains(committed, last), || {
+            format!("the last committed entry is {committed}")
+        })?;
+        self.replace_log(last, rules)?;
+        self.own_mut(rules).committed = last;
+        Ok(())
+    }
+
+    /// Leader Append-Only of figure 3. A follower deletes only entries that conflict with those of a later leader (figure 2).
+    fn replace_log(&mut self, last: LogPosition, rules: &mut RuleChecker<'_>) -> RuleResult {
+        let own = self.own(rules);
+        if own.led.last().is_some_and(|led| self.tree.terms.keys().next_back() == Some(led)) {
+            rules.require("leader only appends", self.tree.contains(last, own.last), || {
+                format!("it is the latest leader, and discards {}", own.last)
+            })?;
+        }
+        rules.require("keeps acknowledged entries", self.tree.contains(last, own.acknowledged), || {
+            format!("it discards {}, which it has acknowledged", own.acknowledged)
+        })?;
+        rules.require("commits agree", self.tree.contains(last, own.committed), || {
+            format!("it discards {}, which it has committed", own.committed)
+        })?;
+        self.own_mut(rules).last = last;
+        Ok(())
+    }
+
+    /// Notes a response that accepts the leader of `term`, and has its entries up to `index`.
+    fn follow(&mut self, term: u64, index: u64, rules: &mut RuleChecker<'_>) -> RuleResult {
+        self.require_current(term, rules)?;
+        if let Some(state) = self.tree.terms.get_mut(&term) {
+            state.note_response(rules.node(), index, self.now);
+        }
+        Ok(())
+    }
+
+    /// Section 5.3: a successful response means that the logs are equal up to its index.
+    fn acknowledge(&mut self, term: u64, index: u64, rules: &mut RuleChecker<'_>) -> RuleResult {
+        self.follow(term, index, rules)?;
+        let leader_log = self.tree.terms.get(&term).map(|state| state.last).unwrap_or_default();
+        rules.require("has the entries that it names", index <= leader_log.index, || {
+            format!("the log of that term's leader ends at {leader_log}")
+        })?;
+        // While the step waited for the device, a later leader may have replaced some of these entries.
+        let entry = self.tree.entry(leader_log, index);
+        let due = self.tree.after(term).fold(entry, |due, (_, later)| self.tree.common(due, later.inherited));
+        let last = self.own(rules).last;
+        rules.require("has the entries that it names", self.tree.contains(last, due), || {
+            format!("its log ends at {last}, and lacks {due}")
+        })?;
+        let own = self.own_mut(rules);
+        if term > own.term {
+            own.term = term;
+            own.vote = None;
+        }
+        own.acknowledged = own.acknowledged.max(due);
+        Ok(())
+    }
+
+    /// State Machine Safety of figure 3.
+    fn commit(&mut self, index: u64, rules: &mut RuleChecker<'_>) -> RuleResult {
+        let entry = self.own_entry(index, rules)?;
+        let committed = self.tree.committed();
+        if index > committed.index {
+            self.decide(entry, rules)?;
+        }
+        let shared = index.min(committed.index);
+        let ours = self.tree.entry(entry, shared);
+        let theirs = self.tree.entry(committed, shared);
+        rules.require("commits agree", ours == theirs, || {
+            format!("it has {ours}, and {theirs} is committed")
+        })?;
+        let own = self.own_mut(rules);
+        own.committed = own.committed.max(entry);
+        Ok(())
+    }
+
+    /// Sections 5.3 and 5.4.2, for an entry that no node has committed yet.
+    fn decide(&mut self, entry: LogPosition, rules: &mut RuleChecker<'_>) -> RuleResult {
+        let Some((term, state)) =
+            self.own_term(rules).filter(|(_, state)| self.tree.contains(state.last, entry))
+        else {
+            return rules
+                .require("commits with a quorum", false, || format!("no leader has committed {entry}"));
+        };
+        self.require_current(term, rules)?;
+        let copies = state.copies(entry.index);
+        require_quorum("commits with a quorum", state, copies, entry.index, rules)?;
+        // Figure 8: an entry of an earlier term can be overwritten although a quorum has it.
+        rules.require(
+            "commits by an entry of its term",
+            entry.term == term || state.is_only_voter(),
+            || format!("it leads term {term}, and counts the copies of {entry}"),
+        )?;
+        for (later, state) in self.tree.after(term) {
+            rules.require("leader has all commits", self.tree.contains(state.inherited, entry), || {
+                format!("the leader of term {later} lacks {entry}")
+            })?;
+        }
+        self.tree.commit(term, entry);
+        Ok(())
+    }
+
+    /// Section 6, and chapter 4 of the dissertation.
+    fn change_members(&mut self, new: VoterSet, rules: &mut RuleChecker<'_>) -> RuleResult {
+        if new.index == 0 {
+            self.first_voters = Some(new);
+            return Ok(());
+        }
+        let term = self.own_entry(new.index, rules)?.term;
+        // A follower's report, a repeated one and a change of learners say nothing new.
+        let Some((_, state)) =
+            self.own_term(rules).filter(|(led, state)| *led == term && state.is_changed_by(new))
+        else {
+            return Ok(());
+        };
+        let old = state.voters();
+        // An adapter may report a commit after the change that it has permitted, so a quorum of copies is enough.
+        let first_own = state.inherited.index.saturating_add(1);
+        let is_committed = |index: u64| {
+            index <= self.tree.committed().index || state.has_quorum(state.copies(index.max(first_own)))
+        };
+        rules.require("changes members one at a time", is_committed(old.index), || {
+            format!("the change to {old} at index {} is not committed", old.index)
+        })?;
+        // Otherwise an uncommitted change of a former leader may still win, and the two can differ in two nodes.
+        if old.outgoing.is_empty() && new.outgoing.is_empty() {
+            rules.require("commits before it changes members", is_committed(first_own), || {
+                format!("it has committed no entry of term {term}")
+            })?;
+        }
+        rules
+            .require("old and new quorums overlap", old.overlaps(new), || format!("the voters were {old}"))?;
+        self.tree.change_voters(term, new);
+        Ok(())
+    }
+
+    /// A pending read keeps its beginning when it is retried. The id of a granted one is free again.
+    fn begin_read(&mut self, id: u64, rules: &RuleChecker<'_>) -> RuleResult {
+        let new = BegunRead { began: self.now, committed: self.tree.committed().index, is_granted: false };
+        let read = self.own_mut(rules).reads.entry(id).or_insert(new);
+        if read.is_granted {
+            *read = new;
+        }
+        Ok(())
+    }
+
+    /// Section 8, and section 6.4 of the dissertation.
+    fn grant_read(&mut self, id: u64, index: u64, rules: &mut RuleChecker<'_>) -> RuleResult {
+        let read = self.own_mut(rules).reads.get_mut(&id).map(|read| {
+            read.is_granted = true;
+            *read
+        });
+        let (Some(BegunRead { began, committed, .. }), Some((term, state))) = (read, self.own_term(rules))
+        else {
+            return rules.require("reads as the latest leader", false, || {
+                "it has not reported `Leads`, or no `BeginsRead` with this id".to_owned()
+            });
+        };
+        let followers = state.followers_since(began).with(rules.node());
+        rules.require("confirms a read with a quorum", state.has_quorum(followers), || {
+            format!(
+                "of the voters {}, only {followers:?} have followed it since the read began",
+                state.voters()
+            )
+        })?;
+        let successor =
+            self.tree.after(term).find(|(_, later)| later.elected < began).map(|(later, _)| later);
+        rules.require("reads as the latest leader", successor.is_none(), || {
+            format!(
+                "it leads term {term}, and term {} had a leader before the read began",
+                successor.unwrap_or(term)
+            )
+        })?;
+        // A new leader cannot know which of the entries that it has inherited are committed.
+        let due = committed.min(self.tree.committed().index).max(state.inherited.index);
+        rules.require("reads all earlier commits", index >= due, || {
+            format!("the entries up to {due} may have been committed before the read began")
+        })
+    }
+}
+
+/// Checks the quorum of an election, or of the commit of `index`.
+///
+/// A change counts as soon as it is in the log (section 6). Some variants wait until it is applied, so `rule` also accepts
+/// the voters before the latest change, and a rule of its own demands the latest.
+fn require_quorum(
+    rule: &str,
+    state: &LeaderTerm,
+    nodes: PeerSet,
+    index: u64,
+    rules: &mut RuleChecker<'_>,
+) -> RuleResult {
+    let hint =
+        if nodes.contains(rules.node()) { "" } else { "; it counts itself only after a step of its own" };
+    let describe =
+        || format!("the voters are {}, and it has the durable support of {nodes:?}{hint}", state.voters());
+    rules.require(rule, state.has_quorum(nodes), describe)?;
+    rules.require("counts the latest voters", state.has_latest_quorum(nodes, index), describe)
+}

@@ -1,0 +1,88 @@
+//! The steps that a node of Raft reports.
+
+use seedfast_boundary::{NodeId, PeerSet};
+use serde::{Deserialize, Serialize};
+
+/// A step of Raft (`docs/protocols/raft-specification.md`). Indexes begin at 1, and an empty log ends at index 0 and term 0.
+///
+/// Report `Votes` and `Acknowledges` with [`step_when_durable`](crate::TypedLog::step_when_durable), and all others at
+/// once, with `cx.step`. Pre-votes, rejections and the compaction of a log are no steps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RaftStep {
+    /// The node has read its stored state. This is the first step of every incarnation, also on an empty device.
+    Recovers {
+        /// Its current term.
+        term: u64,
+        /// Its vote in that term.
+        vote: Option<NodeId>,
+        /// The index of its last entry, which may be in a snapshot.
+        last_index: u64,
+        /// The term of that entry.
+        last_term: u64,
+    },
+    /// The node's vote is durable. A candidate also reports its own.
+    Votes {
+        /// The term of the election.
+        term: u64,
+        /// The node for which it votes.
+        candidate: NodeId,
+    },
+    /// The node has won an election.
+    Leads {
+        /// The term of the election.
+        term: u64,
+    },
+    /// A leader or a follower changes its log in memory. It discards any entries from `index` on, and appends new ones.
+    Appends {
+        /// The index of the first new entry.
+        index: u64,
+        /// The term of each new entry. Without any, the step is a truncation.
+        terms: Vec<u64>,
+    },
+    /// The node replaces its whole log with a snapshot.
+    Installs {
+        /// The index of the snapshot's last entry.
+        index: u64,
+        /// The term of that entry.
+        term: u64,
+    },
+    /// The node durably has a part of the leader's log. A leader also reports its own copy.
+    Acknowledges {
+        /// The term of the leader.
+        term: u64,
+        /// The index up to which the two logs are equal.
+        index: u64,
+    },
+    /// A leader or a follower raises its commit index.
+    Commits {
+        /// The new commit index.
+        index: u64,
+    },
+    /// An entry that the leader has just appended changes the voters. Learners are no voters.
+    ChangesMembers {
+        /// The index of the entry. With 0, the step names the first voters, if those are not the founders.
+        index: u64,
+        /// The new voters.
+        voters: PeerSet,
+        /// The former voters in a joint configuration, and otherwise empty.
+        outgoing: PeerSet,
+    },
+    /// The node confirms a leader with a response that acknowledges no entries.
+    Follows {
+        /// The term of the leader.
+        term: u64,
+    },
+    /// The leader accepts a read that does not go through the log.
+    BeginsRead {
+        /// The number of the read, or of a batch of reads that share one confirmation.
+        id: u64,
+    },
+    /// The leader has confirmed its leadership for a read.
+    GrantsRead {
+        /// The number from `BeginsRead`.
+        id: u64,
+        /// The read will reflect the entries up to this index.
+        index: u64,
+    },
+}

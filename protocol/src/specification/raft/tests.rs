@@ -1,0 +1,307 @@
+//! Each rule rejects its mistake, and correct variants pass.
+
+use super::RaftStep::{self, *};
+use super::{RaftSpecification, RuleResult};
+use crate::specification::{RuleChecker, RuleTally, Specification, StepOrigin};
+use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
+
+#[derive(Clone)]
+struct SteppedRaft {
+    specification: RaftSpecification,
+    rules: Vec<RuleTally>,
+    founders: PeerSet,
+    incarnations: [u32; 6],
+}
+
+fn set(nodes: &[u8]) -> PeerSet {
+    nodes.iter().copied().map(NodeId).collect()
+}
+
+fn appends(index: u64, terms: &[u64]) -> RaftStep {
+    Appends { index, terms: terms.to_vec() }
+}
+
+fn votes(term: u64, candidate: u8) -> RaftStep {
+    Votes { term, candidate: NodeId(candidate) }
+}
+
+fn recovers(term: u64, vote: Option<u8>, last_index: u64, last_term: u64) -> RaftStep {
+    Recovers { term, vote: vote.map(NodeId), last_index, last_term }
+}
+
+fn changes(index: u64, voters: &[u8], outgoing: &[u8]) -> RaftStep {
+    ChangesMembers { index, voters: set(voters), outgoing: set(outgoing) }
+}
+
+impl SteppedRaft {
+    /// Starts six empty nodes, of which the first ones are the founders.
+    fn new(founders: usize) -> Self {
+        let mut raft = SteppedRaft {
+            specification: RaftSpecification::new(),
+            rules: RuleTally::all_of::<RaftSpecification>(),
+            founders: PeerSet::first(founders),
+            incarnations: [0; 6],
+        };
+        raft.take(&[0, 1, 2, 3, 4, 5], recovers(0, None, 0, 0));
+        raft
+    }
+
+    /// Of three nodes, n0 leads term 1. It has committed entry 1 with n1, and appended entry 2.
+    fn led() -> Self {
+        let mut raft = SteppedRaft::new(3);
+        raft.elect(1, &[0, 1]);
+        raft.replicate(1, 1, &[0, 1]);
+        raft.take(&[0], Commits { index: 1 });
+        raft.take(&[0], appends(2, &[1]));
+        raft
+    }
+
+    fn without(mut self, rule: &str) -> Self {
+        self.rules.iter_mut().find(|tally| tally.name == rule).unwrap().is_on = false;
+        self
+    }
+
+    fn step(&mut self, node: u8, step: RaftStep) -> RuleResult {
+        let incarnation = &mut self.incarnations[usize::from(node)];
+        *incarnation += u32::from(matches!(step, Recovers { .. }));
+        let origin = StepOrigin {
+            node: NodeId(node),
+            at: Instant::default(),
+            incarnation: Incarnation(*incarnation),
+            founders: self.founders,
+            members: self.founders,
+        };
+        self.specification.step(step, &mut RuleChecker { origin, rules: &mut self.rules })
+    }
+
+    #[track_caller]
+    fn take(&mut self, nodes: &[u8], step: RaftStep) {
+        for &node in nodes {
+            assert_eq!(self.step(node, step.clone()), Ok(()));
+        }
+    }
+
+    /// Leaves the state as it is.
+    #[track_caller]
+    fn rejects(&self, node: u8, step: RaftStep, rule: &str) {
+        assert_eq!(self.clone().step(node, step).map_err(|broken| broken.rule), Err(rule));
+    }
+
+    /// The first of the voters wins.
+    #[track_caller]
+    fn elect(&mut self, term: u64, voters: &[u8]) {
+        self.take(voters, votes(term, voters[0]));
+        self.take(&voters[..1], Leads { term });
+    }
+
+    #[track_caller]
+    fn replicate(&mut self, term: u64, index: u64, nodes: &[u8]) {
+        self.take(nodes, appends(index, &[term]));
+        self.take(nodes, Acknowledges { term, index });
+    }
+}
+
+#[test]
+fn a_leader_needs_the_only_votes_of_a_quorum() {
+    let mut raft = SteppedRaft::led();
+    raft.rejects(1, votes(1, 2), "votes once in a term");
+    raft.rejects(2, Leads { term: 1 }, "one leader in a term");
+    raft.take(&[1, 1, 4], votes(2, 1));
+    raft.rejects(1, Leads { term: 2 }, "is elected by a quorum");
+    raft.rejects(1, Acknowledges { term: 1, index: 1 }, "acts in no earlier term");
+    raft.rejects(1, Follows { term: 1 }, "acts in no earlier term");
+}
+
+#[test]
+fn a_leader_has_what_its_voters_have_acknowledged() {
+    let mut raft = SteppedRaft::led();
+    raft.take(&[1, 2], votes(2, 2));
+    raft.rejects(2, Leads { term: 2 }, "is as up to date as its voters");
+    raft.without("is as up to date as its voters").rejects(2, Leads { term: 2 }, "leader has all commits");
+}
+
+#[test]
+fn late_votes_and_acknowledgements_are_allowed() {
+    let mut raft = SteppedRaft::led();
+    raft.take(&[2], appends(1, &[1, 1]));
+    raft.take(&[0, 1], votes(2, 0));
+    raft.elect(3, &[1, 0]);
+    raft.take(&[1, 2], appends(2, &[3]));
+    // n2 has replaced entry 2 while this waited for its device.
+    raft.take(&[2], Acknowledges { term: 1, index: 2 });
+    raft.take(&[1, 2], Acknowledges { term: 3, index: 2 });
+    raft.take(&[1, 2], Commits { index: 2 });
+    raft.take(&[2], recovers(3, None, 2, 3));
+}
+
+#[test]
+fn logs_are_those_of_leaders() {
+    let mut raft = SteppedRaft::led();
+    raft.rejects(2, appends(2, &[1]), "has the entries that it names");
+    raft.rejects(2, appends(1, &[1, 1, 1]), "logs match");
+    raft.rejects(0, appends(2, &[]), "leader only appends");
+    raft.rejects(1, appends(1, &[]), "keeps acknowledged entries");
+    raft.rejects(1, Acknowledges { term: 1, index: 2 }, "has the entries that it names");
+    raft.elect(2, &[1, 2]);
+    raft.take(&[1], appends(2, &[2, 2]));
+    raft.rejects(0, appends(3, &[2]), "logs match");
+    raft.rejects(0, Acknowledges { term: 2, index: 2 }, "has the entries that it names");
+    raft.take(&[0], appends(1, &[1, 2, 2]));
+}
+
+#[test]
+fn a_commit_needs_a_quorum_of_durable_copies() {
+    let mut raft = SteppedRaft::led();
+    raft.replicate(1, 2, &[1]);
+    raft.rejects(0, Commits { index: 2 }, "commits with a quorum");
+    raft.take(&[2], appends(1, &[1, 1]));
+    raft.take(&[2], Acknowledges { term: 1, index: 2 });
+    raft.rejects(1, Commits { index: 2 }, "commits with a quorum");
+    // The leader writes in parallel, and may lose what its followers have committed.
+    raft.take(&[0, 1], Commits { index: 2 });
+    raft.take(&[0], recovers(1, Some(0), 1, 1));
+    raft.rejects(0, Leads { term: 1 }, "one leader in a term");
+}
+
+#[test]
+fn figure_8_commits_only_by_an_entry_of_the_current_term() {
+    let mut raft = SteppedRaft::led();
+    raft.elect(2, &[0, 1]);
+    raft.take(&[1], appends(2, &[1]));
+    raft.take(&[0, 1], Acknowledges { term: 2, index: 2 });
+    raft.rejects(0, Commits { index: 2 }, "commits by an entry of its term");
+    raft.replicate(2, 3, &[0, 1]);
+    raft.take(&[0], Commits { index: 3 });
+}
+
+#[test]
+fn commits_and_snapshots_agree() {
+    let mut raft = SteppedRaft::led();
+    raft.rejects(2, Installs { index: 2, term: 1 }, "installs only committed entries");
+    raft.take(&[2], Installs { index: 1, term: 1 });
+    raft.rejects(2, appends(1, &[]), "commits agree");
+    raft.elect(2, &[1, 2]);
+    raft.replicate(2, 2, &[1, 2]);
+    raft.take(&[1], Commits { index: 2 });
+    raft.rejects(0, Commits { index: 2 }, "commits agree");
+    raft.rejects(2, Installs { index: 1, term: 1 }, "keeps acknowledged entries");
+}
+
+#[test]
+fn a_restart_keeps_what_was_announced_unless_the_disk_is_lost() {
+    let mut raft = SteppedRaft::led();
+    raft.rejects(1, recovers(0, None, 1, 1), "recovers its term and vote");
+    raft.rejects(1, recovers(1, None, 1, 1), "recovers its term and vote");
+    raft.rejects(1, recovers(1, Some(0), 0, 0), "recovers acknowledged entries");
+    raft.rejects(1, recovers(1, Some(0), 3, 1), "logs match");
+    raft.specification.lose_data(NodeId(1));
+    raft.rejects(1, Follows { term: 1 }, "recovers first");
+    raft.take(&[1], recovers(0, None, 0, 0));
+    raft.rejects(1, votes(1, 2), "votes once in a term");
+}
+
+#[test]
+fn a_recovered_vote_and_log_count_without_their_steps() {
+    let mut raft = SteppedRaft::new(3);
+    raft.take(&[0], votes(1, 0));
+    raft.take(&[1], recovers(1, Some(0), 0, 0));
+    // The first entry implies the election.
+    raft.replicate(1, 1, &[0]);
+    raft.take(&[0], Leads { term: 1 });
+    raft.take(&[1], recovers(1, Some(0), 1, 1));
+    raft.take(&[0], Commits { index: 1 });
+}
+
+#[test]
+fn an_only_voter_may_lose_what_no_other_node_has_seen() {
+    let mut raft = SteppedRaft::new(1);
+    for _ in 0..2 {
+        raft.take(&[0], recovers(0, None, 0, 0));
+        raft.take(&[0], Leads { term: 1 });
+        raft.take(&[0], appends(1, &[1, 1]));
+        raft.take(&[0], Commits { index: 2 });
+    }
+    let mut with_learner = raft.clone();
+    with_learner.take(&[1], appends(1, &[1]));
+    with_learner.rejects(0, recovers(0, None, 0, 0), "recovers its term and vote");
+    raft.take(&[0], recovers(1, Some(0), 1, 1));
+    raft.take(&[0], Leads { term: 2 });
+}
+
+#[test]
+fn founders_may_begin_with_a_log_and_with_other_voters() {
+    let mut raft = SteppedRaft::new(5);
+    raft.take(&[0, 1], recovers(1, None, 3, 1));
+    raft.take(&[0], changes(0, &[0, 1], &[]));
+    raft.elect(2, &[0, 1]);
+    raft.take(&[2], Installs { index: 3, term: 1 });
+    raft.replicate(2, 4, &[0, 1, 2]);
+    raft.take(&[0, 2], Commits { index: 4 });
+}
+
+#[test]
+fn single_changes_wait_for_commits() {
+    let mut raft = SteppedRaft::led();
+    raft.rejects(0, changes(2, &[0, 1, 3], &[]), "old and new quorums overlap");
+    raft.take(&[0], changes(2, &[0, 1, 2, 3], &[]));
+    raft.take(&[0], appends(3, &[1]));
+    raft.rejects(0, changes(3, &[0, 1, 2, 3, 4], &[]), "changes members one at a time");
+    // The change is not in the next leader's log, so it does not count.
+    raft.elect(2, &[1, 2]);
+    raft.take(&[1], appends(2, &[2]));
+    raft.rejects(1, changes(2, &[1, 2], &[]), "commits before it changes members");
+}
+
+#[test]
+fn a_joint_configuration_needs_both_majorities() {
+    let mut raft = SteppedRaft::led();
+    raft.take(&[0], changes(2, &[3, 4, 5], &[0, 1, 2]));
+    raft.take(&[3, 4], appends(1, &[1]));
+    let mut only_new = raft.clone();
+    only_new.replicate(1, 2, &[0, 3, 4]);
+    only_new.rejects(0, Commits { index: 2 }, "commits with a quorum");
+    raft.replicate(1, 2, &[0, 1]);
+    raft.rejects(0, Commits { index: 2 }, "counts the latest voters");
+    raft.clone().without("counts the latest voters").take(&[0], Commits { index: 2 });
+    raft.replicate(1, 2, &[3, 4]);
+    raft.take(&[0], appends(3, &[1]));
+    raft.take(&[0], changes(3, &[3, 4, 5], &[]));
+    raft.take(&[0], Commits { index: 2 });
+    raft.replicate(1, 3, &[0, 3]);
+    raft.rejects(0, Commits { index: 3 }, "commits with a quorum");
+}
+
+#[test]
+fn a_read_needs_a_confirmation_after_its_beginning() {
+    let mut raft = SteppedRaft::led();
+    raft.take(&[0], BeginsRead { id: 7 });
+    raft.rejects(0, GrantsRead { id: 7, index: 1 }, "confirms a read with a quorum");
+    raft.take(&[2], Follows { term: 1 });
+    raft.rejects(0, GrantsRead { id: 7, index: 0 }, "reads all earlier commits");
+    raft.take(&[0, 0], GrantsRead { id: 7, index: 1 });
+    raft.elect(2, &[1, 2]);
+    raft.take(&[0], BeginsRead { id: 7 });
+    let leased = raft.without("confirms a read with a quorum");
+    leased.rejects(0, GrantsRead { id: 7, index: 1 }, "reads as the latest leader");
+}
+
+#[test]
+fn absurd_steps_neither_panic_nor_hang_without_the_rules() {
+    let mut raft = SteppedRaft::led();
+    raft.rules.iter_mut().for_each(|tally| tally.is_on = false);
+    let numbers = [1, u64::MAX, 0, 3, 2];
+    for (node, (term, index)) in (0..3).cycle().zip(numbers.iter().flat_map(|&a| numbers.map(|b| (a, b)))) {
+        let steps = [
+            Installs { index, term },
+            Leads { term: index },
+            appends(index, &[index, term]),
+            changes(index, &[], &[node]),
+            Acknowledges { term, index },
+            Commits { index },
+            BeginsRead { id: term },
+            GrantsRead { id: index, index },
+            recovers(index, None, index, term),
+        ];
+        steps.into_iter().for_each(|step| raft.take(&[node], step));
+    }
+}

@@ -1,0 +1,242 @@
+//! The logs of all leaders of Raft as one tree, with their voters and commits. It checks no rule.
+
+use seedfast_boundary::{NodeId, PeerSet};
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+use std::ops::Bound::{Excluded, Unbounded};
+
+/// An entry, and thus the log that ends with it. The greater of two is more up to date. The default is the empty log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LogPosition {
+    pub(super) term: u64,
+    pub(super) index: u64,
+}
+
+impl Display for LogPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "entry {} of term {}", self.index, self.term)
+    }
+}
+
+/// The voters from an index on. In a joint configuration, a quorum needs a majority of each set.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct VoterSet {
+    pub(super) index: u64,
+    pub(super) voters: PeerSet,
+    pub(super) outgoing: PeerSet,
+}
+
+impl VoterSet {
+    fn sets(self) -> impl Iterator<Item = PeerSet> {
+        [self.voters, self.outgoing].into_iter().filter(|set| !set.is_empty())
+    }
+
+    fn is_quorum(self, nodes: PeerSet) -> bool {
+        !self.voters.is_empty() && self.sets().all(|set| set.and(nodes).len() >= set.majority())
+    }
+
+    /// Whether every quorum shares a node with every quorum of `other`.
+    pub(super) fn overlaps(self, other: VoterSet) -> bool {
+        self.sets().any(|ours| {
+            other.sets().any(|theirs| ours.majority() + theirs.majority() > ours.or(theirs).len())
+        })
+    }
+}
+
+impl Display for VoterSet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", self.voters)?;
+        if self.outgoing.is_empty() { Ok(()) } else { write!(f, " jointly with {:?}", self.outgoing) }
+    }
+}
+
+/// A term that has a leader. Its entries are a branch of the tree.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LeaderTerm {
+    /// It is `None` for the entries with which the founders begin.
+    pub(super) leader: Option<NodeId>,
+    /// The number of the step that elected it.
+    pub(super) elected: u64,
+    /// The leader's log at its election, and now.
+    pub(super) inherited: LogPosition,
+    pub(super) last: LogPosition,
+    committed: LogPosition,
+    /// Whether the leader has committed that as the only voter, before it was durable.
+    is_commit_local: bool,
+    /// All voters in the leader's log, oldest first.
+    configurations: Vec<VoterSet>,
+    /// For each node, the highest index that it has acknowledged, and the number of its latest response.
+    responses: BTreeMap<NodeId, (u64, u64)>,
+    /// The nodes that have appended an entry of this term, or responded in it.
+    participants: PeerSet,
+}
+
+impl LeaderTerm {
+    pub(super) fn founding(last: LogPosition) -> Self {
+        LeaderTerm { last, committed: last, ..LeaderTerm::default() }
+    }
+
+    pub(super) fn voters(&self) -> VoterSet {
+        self.configurations.last().copied().unwrap_or_default()
+    }
+
+    pub(super) fn is_changed_by(&self, new: VoterSet) -> bool {
+        let old = self.voters();
+        new.index > old.index && (new.voters, new.outgoing) != (old.voters, old.outgoing)
+    }
+
+    fn leader_alone(&self) -> PeerSet {
+        self.leader.into_iter().collect()
+    }
+
+    pub(super) fn is_only_voter(&self) -> bool {
+        self.voters().is_quorum(self.leader_alone())
+    }
+
+    /// An only voter need not wait for its device, as long as its messages and responses do.
+    fn suffices(&self, voters: &VoterSet, nodes: PeerSet) -> bool {
+        voters.is_quorum(nodes) || voters.is_quorum(self.leader_alone())
+    }
+
+    fn recent_voters(&self) -> impl Iterator<Item = &VoterSet> {
+        self.configurations.iter().rev().take(2)
+    }
+
+    /// Whether these nodes are a quorum of the latest voters, or of those before them.
+    pub(super) fn has_quorum(&self, nodes: PeerSet) -> bool {
+        self.recent_voters().any(|voters| self.suffices(voters, nodes))
+    }
+
+    /// Whether they are a quorum of the latest voters, or of the latest up to `index`.
+    pub(super) fn has_latest_quorum(&self, nodes: PeerSet, index: u64) -> bool {
+        let at_index = self.configurations.iter().rfind(|voters| voters.index <= index);
+        self.suffices(&self.voters(), nodes) || at_index.is_some_and(|voters| self.suffices(voters, nodes))
+    }
+
+    pub(super) fn note_copy(&mut self, node: NodeId) {
+        self.participants = self.participants.with(node);
+    }
+
+    pub(super) fn note_response(&mut self, node: NodeId, index: u64, now: u64) {
+        self.note_copy(node);
+        let response = self.responses.entry(node).or_default();
+        *response = (response.0.max(index), now);
+    }
+
+    pub(super) fn has_followers(&self) -> bool {
+        !self.participants.and_not(self.leader_alone()).is_empty()
+    }
+
+    /// Returns the nodes that have acknowledged an index.
+    pub(super) fn copies(&self, index: u64) -> PeerSet {
+        self.responses.iter().filter(|(_, response)| response.0 >= index).map(|(node, _)| *node).collect()
+    }
+
+    pub(super) fn followers_since(&self, step: u64) -> PeerSet {
+        self.responses.iter().filter(|(_, response)| response.1 > step).map(|(node, _)| *node).collect()
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct LogTree {
+    pub(super) terms: BTreeMap<u64, LeaderTerm>,
+}
+
+impl LogTree {
+    /// Returns the log on which a term has begun. Its term is lower, even if a rule is turned off, so every walk ends.
+    fn inherited(&self, term: u64) -> LogPosition {
+        self.terms.get(&term).map(|state| state.inherited).filter(|log| log.term < term).unwrap_or_default()
+    }
+
+    pub(super) fn exists(&self, entry: LogPosition) -> bool {
+        let is_in =
+            |state: &LeaderTerm| state.inherited.index < entry.index && entry.index <= state.last.index;
+        entry == LogPosition::default() || self.terms.get(&entry.term).is_some_and(is_in)
+    }
+
+    /// Returns the entry of a log at `index`.
+    pub(super) fn entry(&self, mut log: LogPosition, index: u64) -> LogPosition {
+        while log.term > 0 && index < log.index {
+            let inherited = self.inherited(log.term);
+            if inherited.index < index {
+                break;
+            }
+            log = inherited;
+        }
+        LogPosition { term: log.term, index }
+    }
+
+    /// Returns the last entry that two logs share.
+    pub(super) fn common(&self, mut one: LogPosition, mut other: LogPosition) -> LogPosition {
+        while one.term != other.term {
+            let later = if one.term > other.term { &mut one } else { &mut other };
+            *later = self.inherited(later.term);
+        }
+        one.min(other)
+    }
+
+    pub(super) fn contains(&self, log: LogPosition, entry: LogPosition) -> bool {
+        entry.index == 0 || self.common(log, entry) == entry
+    }
+
+    pub(super) fn after(&self, term: u64) -> impl Iterator<Item = (u64, &LeaderTerm)> {
+        self.terms.range((Excluded(term), Unbounded)).map(|(term, state)| (*term, state))
+    }
+
+    pub(super) fn committed(&self) -> LogPosition {
+        last_commit(self.terms.values())
+    }
+
+    pub(super) fn committed_before(&self, term: u64) -> LogPosition {
+        last_commit(self.terms.range(..term).map(|(_, state)| state))
+    }
+
+    /// Returns the term of a leader that is elected with this log.
+    pub(super) fn branch(
+        &self,
+        leader: NodeId,
+        log: LogPosition,
+        first_voters: VoterSet,
+        elected: u64,
+    ) -> LeaderTerm {
+        let former = self.terms.get(&log.term).into_iter().flat_map(|state| &state.configurations);
+        let changes = former.copied().filter(|voters| (1..=log.index).contains(&voters.index));
+        let configurations = std::iter::once(first_voters).chain(changes).collect();
+        LeaderTerm {
+            leader: Some(leader),
+            elected,
+            inherited: log,
+            last: log,
+            configurations,
+            ..LeaderTerm::default()
+        }
+    }
+
+    pub(super) fn extend(&mut self, entry: LogPosition) {
+        self.terms.entry(entry.term).or_default().last = entry;
+    }
+
+    pub(super) fn change_voters(&mut self, term: u64, voters: VoterSet) {
+        self.terms.entry(term).or_default().configurations.push(voters);
+    }
+
+    pub(super) fn commit(&mut self, term: u64, entry: LogPosition) {
+        let state = self.terms.entry(term).or_default();
+        let copies = state.copies(entry.index);
+        state.committed = entry;
+        let is_durable = state.recent_voters().any(|voters| voters.is_quorum(copies));
+        state.is_commit_local = !is_durable;
+    }
+
+    /// Takes back what an only voter has committed in `term`, and lacks after a restart.
+    pub(super) fn revoke_local_commit(&mut self, term: u64, recovered: LogPosition) {
+        if let Some(state) = self.terms.get(&term).filter(|state| state.is_commit_local) {
+            let kept = self.common(state.committed, recovered);
+            self.terms.entry(term).or_default().committed = kept;
+        }
+    }
+}
+
+fn last_commit<'a>(terms: impl DoubleEndedIterator<Item = &'a LeaderTerm>) -> LogPosition {
+    terms.map(|state| state.committed).rfind(|entry| entry.index > 0).unwrap_or_default()
+}
