@@ -4,17 +4,17 @@
 //! An index and a term identify an entry and all entries before it (section 5.3). So the logs of all leaders form one
 //! tree, each node's log is the path to its last entry, and snapshots need no state of their own.
 
+mod state;
 mod steps;
 #[cfg(test)]
 mod tests;
-mod tree;
 
 pub use steps::RaftStep;
 
 use super::{BrokenRule, RuleChecker, Specification};
-use seedfast_boundary::{Incarnation, NodeId, PeerSet};
+use seedfast_boundary::{NodeId, PeerSet};
+use state::{BegunRead, LeaderTerm, LogPosition, LogTree, RaftNodeView, VoterSet};
 use std::collections::BTreeMap;
-use tree::{LeaderTerm, LogPosition, LogTree, VoterSet};
 
 type RuleResult = Result<(), BrokenRule>;
 
@@ -28,30 +28,6 @@ pub struct RaftSpecification {
     /// By term and voter: the candidate, and what the voter had acknowledged. A lost disk does not take a vote back.
     votes: BTreeMap<(u64, NodeId), (NodeId, LogPosition)>,
     first_voters: Option<VoterSet>,
-}
-
-/// What a node has reported since it last lost its disk.
-#[derive(Clone, Debug, Default)]
-struct RaftNodeView {
-    incarnation: Option<Incarnation>,
-    /// The highest term that is known to be durable, and its vote in that term.
-    term: u64,
-    vote: Option<NodeId>,
-    last: LogPosition,
-    /// The entries that it must keep: those that it has acknowledged, unless a later leader lacks them.
-    acknowledged: LogPosition,
-    committed: LogPosition,
-    /// The terms that this incarnation has led.
-    led: Vec<u64>,
-    reads: BTreeMap<u64, BegunRead>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct BegunRead {
-    /// The number of its first step, and the highest index that was committed by then.
-    began: u64,
-    committed: u64,
-    is_granted: bool,
 }
 
 impl Specification for RaftSpecification {
@@ -71,6 +47,7 @@ impl Specification for RaftSpecification {
         "commits by an entry of its term",
         "installs only committed entries",
         "votes once in a term",
+        "keeps a vote for itself",
         "is elected by a quorum",
         "is as up to date as its voters",
         "one leader in a term",
@@ -88,8 +65,9 @@ impl Specification for RaftSpecification {
 
     fn step(&mut self, step: RaftStep, rules: &mut RuleChecker<'_>) -> RuleResult {
         self.now += 1;
-        let has_recovered =
-            self.nodes.entry(rules.node()).or_default().incarnation == Some(rules.incarnation());
+        let own = self.own_mut(rules);
+        own.note_step(rules.at());
+        let has_recovered = own.incarnation == Some(rules.incarnation());
         rules.require(
             "recovers first",
             has_recovered || matches!(step, RaftStep::Recovers { .. }),
@@ -166,11 +144,11 @@ impl RaftSpecification {
         let node = rules.node();
         let former = std::mem::take(self.own_mut(rules));
         let has_vote = term == former.term && former.vote.is_none_or(|given| vote == Some(given));
-        rules.require("recovers its term and vote", term > former.term || has_vote, || {
-            match former.vote {
-                Some(candidate) => format!("it has voted for {candidate} in term {}", former.term),
-                None => format!("it has reached term {}", former.term),
-            }
+        let is_own_vote = term == former.term && self.is_unused_own_vote(term, node);
+        let rule = if is_own_vote { "keeps a vote for itself" } else { "recovers its term and vote" };
+        rules.require(rule, term > former.term || has_vote, || match former.vote {
+            Some(candidate) => format!("it has voted for {candidate} in term {}", former.term),
+            None => format!("it has reached term {}", former.term),
         })?;
         for &led in &former.led {
             let is_lost = led > term.max(last.term);
@@ -197,7 +175,7 @@ impl RaftSpecification {
             RaftNodeView { incarnation, term, vote, last, acknowledged, ..RaftNodeView::default() };
         // A crash may have discarded the steps of a write that became durable.
         if let Some(candidate) = vote {
-            self.votes.entry((term, node)).or_insert((candidate, acknowledged));
+            self.votes.insert((term, node), (candidate, acknowledged));
         }
         if last.term == term { self.acknowledge(term, last.index, rules) } else { Ok(()) }
     }
@@ -209,8 +187,16 @@ impl RaftSpecification {
         own.term = term;
         own.vote = Some(candidate);
         let vote = (candidate, own.acknowledged);
-        let (given, _) = *self.votes.entry((term, rules.node())).or_insert(vote);
-        rules.require("votes once in a term", given == candidate, || format!("it has voted for {given}"))
+        let is_own_vote = self.is_unused_own_vote(term, rules.node());
+        let rule = if is_own_vote { "keeps a vote for itself" } else { "votes once in a term" };
+        let given = self.votes.insert((term, rules.node()), vote).map_or(candidate, |(given, _)| given);
+        rules.require(rule, given == candidate, || format!("it has voted for {given}"))
+    }
+
+    /// No other node counts the vote of a candidate that has lost, so some variants take it back.
+    fn is_unused_own_vote(&self, term: u64, node: NodeId) -> bool {
+        let has_won = self.tree.terms.get(&term).is_some_and(|state| state.leader == Some(node));
+        !has_won && self.votes.get(&(term, node)).is_some_and(|(candidate, _)| *candidate == node)
     }
 
     /// Returns the voters of a candidate, each with what it had acknowledged.
@@ -224,7 +210,7 @@ impl RaftSpecification {
         let founders = VoterSet { index: 0, voters: rules.founders(), outgoing: PeerSet::EMPTY };
         let first_voters = self.first_voters.unwrap_or(founders);
         let votes = self.voters(term, rules.node()).map(|(voter, _)| voter).collect();
-        (self.tree.branch(rules.node(), log, first_voters, self.now), votes)
+        (self.tree.branch(rules.node(), log, first_voters, rules.at()), votes)
     }
 
     /// Sections 5.2 and 5.4.1, with Election Safety and Leader Completeness of figure 3.
@@ -384,14 +370,14 @@ impl RaftSpecification {
                 .require("commits with a quorum", false, || format!("no leader has committed {entry}"));
         };
         self.require_current(term, rules)?;
-        let copies = state.copies(entry.index);
-        require_quorum("commits with a quorum", state, copies, entry.index, rules)?;
         // Figure 8: an entry of an earlier term can be overwritten although a quorum has it.
         rules.require(
             "commits by an entry of its term",
             entry.term == term || state.is_only_voter(),
             || format!("it leads term {term}, and counts the copies of {entry}"),
         )?;
+        let copies = state.copies(entry.index);
+        require_quorum("commits with a quorum", state, copies, entry.index, rules)?;
         for (later, state) in self.tree.after(term) {
             rules.require("leader has all commits", self.tree.contains(state.inherited, entry), || {
                 format!("the leader of term {later} lacks {entry}")
@@ -437,8 +423,15 @@ impl RaftSpecification {
 
     /// A pending read keeps its beginning when it is retried. The id of a granted one is free again.
     fn begin_read(&mut self, id: u64, rules: &RuleChecker<'_>) -> RuleResult {
-        let new = BegunRead { began: self.now, committed: self.tree.committed().index, is_granted: false };
-        let read = self.own_mut(rules).reads.entry(id).or_insert(new);
+        let began = self.now;
+        let own = self.own_mut(rules);
+        let new = BegunRead {
+            began,
+            not_before: own.stepped_before,
+            committed: own.committed.index,
+            is_granted: false,
+        };
+        let read = own.reads.entry(id).or_insert(new);
         if read.is_granted {
             *read = new;
         }
@@ -451,13 +444,12 @@ impl RaftSpecification {
             read.is_granted = true;
             *read
         });
-        let (Some(BegunRead { began, committed, .. }), Some((term, state))) = (read, self.own_term(rules))
-        else {
+        let (Some(read), Some((term, state))) = (read, self.own_term(rules)) else {
             return rules.require("reads as the latest leader", false, || {
                 "it has not reported `Leads`, or no `BeginsRead` with this id".to_owned()
             });
         };
-        let followers = state.followers_since(began).with(rules.node());
+        let followers = state.followers_since(read.began).with(rules.node());
         rules.require("confirms a read with a quorum", state.has_quorum(followers), || {
             format!(
                 "of the voters {}, only {followers:?} have followed it since the read began",
@@ -465,7 +457,7 @@ impl RaftSpecification {
             )
         })?;
         let successor =
-            self.tree.after(term).find(|(_, later)| later.elected < began).map(|(later, _)| later);
+            self.tree.after(term).find(|(_, later)| later.elected < read.not_before).map(|(later, _)| later);
         rules.require("reads as the latest leader", successor.is_none(), || {
             format!(
                 "it leads term {term}, and term {} had a leader before the read began",
@@ -473,7 +465,7 @@ impl RaftSpecification {
             )
         })?;
         // A new leader cannot know which of the entries that it has inherited are committed.
-        let due = committed.min(self.tree.committed().index).max(state.inherited.index);
+        let due = read.committed.max(state.inherited.index);
         rules.require("reads all earlier commits", index >= due, || {
             format!("the entries up to {due} may have been committed before the read began")
         })
@@ -491,8 +483,7 @@ fn require_quorum(
     index: u64,
     rules: &mut RuleChecker<'_>,
 ) -> RuleResult {
-    let hint =
-        if nodes.contains(rules.node()) { "" } else { "; it counts itself only after a step of its own" };
+    let hint = if nodes.contains(rules.node()) { "" } else { " (its own needs a step too)" };
     let describe =
         || format!("the voters are {}, and it has the durable support of {nodes:?}{hint}", state.voters());
     rules.require(rule, state.has_quorum(nodes), describe)?;

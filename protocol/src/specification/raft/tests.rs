@@ -3,7 +3,7 @@
 use super::RaftStep::{self, *};
 use super::{RaftSpecification, RuleResult};
 use crate::specification::{RuleChecker, RuleTally, Specification, StepOrigin};
-use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
+use seedfast_boundary::{Duration, Incarnation, Instant, NodeId, PeerSet};
 
 #[derive(Clone)]
 struct SteppedRaft {
@@ -11,6 +11,7 @@ struct SteppedRaft {
     rules: Vec<RuleTally>,
     founders: PeerSet,
     incarnations: [u32; 6],
+    now: Instant,
 }
 
 fn set(nodes: &[u8]) -> PeerSet {
@@ -41,6 +42,7 @@ impl SteppedRaft {
             rules: RuleTally::all_of::<RaftSpecification>(),
             founders: PeerSet::first(founders),
             incarnations: [0; 6],
+            now: Instant::default(),
         };
         raft.take(&[0, 1, 2, 3, 4, 5], recovers(0, None, 0, 0));
         raft
@@ -64,9 +66,10 @@ impl SteppedRaft {
     fn step(&mut self, node: u8, step: RaftStep) -> RuleResult {
         let incarnation = &mut self.incarnations[usize::from(node)];
         *incarnation += u32::from(matches!(step, Recovers { .. }));
+        self.now = self.now + Duration::from_millis(1);
         let origin = StepOrigin {
             node: NodeId(node),
-            at: Instant::default(),
+            at: self.now,
             incarnation: Incarnation(*incarnation),
             founders: self.founders,
             members: self.founders,
@@ -110,6 +113,18 @@ fn a_leader_needs_the_only_votes_of_a_quorum() {
     raft.rejects(1, Leads { term: 2 }, "is elected by a quorum");
     raft.rejects(1, Acknowledges { term: 1, index: 1 }, "acts in no earlier term");
     raft.rejects(1, Follows { term: 1 }, "acts in no earlier term");
+}
+
+#[test]
+fn a_variant_may_take_back_the_vote_of_a_candidate_that_has_not_won() {
+    let mut raft = SteppedRaft::led();
+    raft.take(&[1, 2], votes(2, 1));
+    raft.rejects(1, votes(2, 0), "keeps a vote for itself");
+    raft.rejects(1, recovers(2, None, 1, 1), "keeps a vote for itself");
+    let mut raft = raft.without("keeps a vote for itself");
+    raft.rejects(0, votes(1, 1), "votes once in a term");
+    raft.take(&[1], votes(2, 0));
+    raft.rejects(1, Leads { term: 2 }, "is elected by a quorum");
 }
 
 #[test]
@@ -280,8 +295,11 @@ fn a_read_needs_a_confirmation_after_its_beginning() {
     raft.rejects(0, GrantsRead { id: 7, index: 0 }, "reads all earlier commits");
     raft.take(&[0, 0], GrantsRead { id: 7, index: 1 });
     raft.elect(2, &[1, 2]);
-    raft.take(&[0], BeginsRead { id: 7 });
-    let leased = raft.without("confirms a read with a quorum");
+    // The first read may have passed the lease before a pause. The second cannot.
+    let mut leased = raft.without("confirms a read with a quorum");
+    leased.take(&[0], BeginsRead { id: 7 });
+    leased.take(&[0], GrantsRead { id: 7, index: 1 });
+    leased.take(&[0], BeginsRead { id: 7 });
     leased.rejects(0, GrantsRead { id: 7, index: 1 }, "reads as the latest leader");
 }
 

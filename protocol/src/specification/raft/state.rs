@@ -1,6 +1,6 @@
-//! The logs of all leaders of Raft as one tree, with their voters and commits. It checks no rule.
+//! The state of the specification of Raft: the nodes, and the logs of all leaders as one tree. It checks no rule.
 
-use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -16,6 +16,44 @@ impl Display for LogPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "entry {} of term {}", self.index, self.term)
     }
+}
+
+/// What a node has reported since it last lost its disk.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RaftNodeView {
+    pub(super) incarnation: Option<Incarnation>,
+    /// The highest term that is known to be durable, and its vote in that term.
+    pub(super) term: u64,
+    pub(super) vote: Option<NodeId>,
+    pub(super) last: LogPosition,
+    /// The entries that it must keep: those that it has acknowledged, unless a later leader lacks them.
+    pub(super) acknowledged: LogPosition,
+    pub(super) committed: LogPosition,
+    /// The terms that this incarnation has led.
+    pub(super) led: Vec<u64>,
+    pub(super) reads: BTreeMap<u64, BegunRead>,
+    /// The time of its latest step, and the last earlier time at which it took one.
+    pub(super) stepped: Instant,
+    pub(super) stepped_before: Instant,
+}
+
+impl RaftNodeView {
+    pub(super) fn note_step(&mut self, at: Instant) {
+        if at > self.stepped {
+            self.stepped_before = std::mem::replace(&mut self.stepped, at);
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BegunRead {
+    /// The number of its first step.
+    pub(super) began: u64,
+    /// A node can be paused between checking its lease and reporting the read, but the check came after this time.
+    pub(super) not_before: Instant,
+    /// The leader's commit index at its beginning.
+    pub(super) committed: u64,
+    pub(super) is_granted: bool,
 }
 
 /// The voters from an index on. In a joint configuration, a quorum needs a majority of each set.
@@ -55,8 +93,7 @@ impl Display for VoterSet {
 pub(super) struct LeaderTerm {
     /// It is `None` for the entries with which the founders begin.
     pub(super) leader: Option<NodeId>,
-    /// The number of the step that elected it.
-    pub(super) elected: u64,
+    pub(super) elected: Instant,
     /// The leader's log at its election, and now.
     pub(super) inherited: LogPosition,
     pub(super) last: LogPosition,
@@ -197,7 +234,7 @@ impl LogTree {
         leader: NodeId,
         log: LogPosition,
         first_voters: VoterSet,
-        elected: u64,
+        elected: Instant,
     ) -> LeaderTerm {
         let former = self.terms.get(&log.term).into_iter().flat_map(|state| &state.configurations);
         let changes = former.copied().filter(|voters| (1..=log.index).contains(&voters.index));
