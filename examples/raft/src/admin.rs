@@ -133,7 +133,7 @@ impl Raft {
                 }
                 AdminStep::Propose(members) => {
                     task.stage = AdminStage::Proposed(next_index);
-                    self.propose(Some(RaftCommand::Members(members)));
+                    self.propose(Some(RaftCommand::Members(members)), cx);
                 }
                 AdminStep::Drain => {
                     task.stage = AdminStage::Draining;

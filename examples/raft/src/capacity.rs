@@ -61,7 +61,7 @@ impl Raft {
         let is_urgent = smallest < present.min(state.store.keys + 2 * leader.max_uncommitted);
         if is_certain || (is_urgent && leader.outdated_node(cx).is_none()) {
             leader.capacity_index = state.last().index + 1;
-            self.propose(Some(RaftCommand::Capacity(smallest)));
+            self.propose(Some(RaftCommand::Capacity(smallest)), cx);
         }
     }
 }

@@ -4,6 +4,7 @@ use crate::admin::{AdminGoal, DeclineReason};
 use crate::messages::RaftCommand;
 use crate::state::RaftState;
 use crate::{Cx, Raft, RaftRole};
+use seedfast::RaftStep;
 use seedfast::prelude::*;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -92,7 +93,9 @@ impl Raft {
         match &mut self.role {
             RaftRole::Leader(leader) if leader.requests.reads.len() < MAX_READS => {
                 // Another leader may have been elected, unless a majority acknowledges a message that is sent from now on.
-                leader.requests.reads.push_back(UnconfirmedRead { key, reply, first_id: leader.last_id + 1 });
+                let first_id = leader.last_id + 1;
+                cx.step(|| RaftStep::BeginsRead { id: first_id });
+                leader.requests.reads.push_back(UnconfirmedRead { key, reply, first_id });
             }
             _ => self.refuse(reply, cx),
         }
@@ -107,7 +110,7 @@ impl Raft {
             return self.refuse(reply, cx);
         }
         leader.requests.writes.insert(last + 1, reply);
-        self.propose(Some(command));
+        self.propose(Some(command), cx);
     }
 
     pub(crate) fn refuse(&self, reply: ReplyTo, cx: &mut Cx) {
@@ -150,6 +153,7 @@ impl WaitingRequests {
             return;
         }
         while let Some(read) = self.reads.pop_front_if(|read| read.first_id <= confirmed) {
+            cx.step(|| RaftStep::GrantsRead { id: read.first_id, index: state.commit });
             cx.respond(read.reply, &StoreResponse::Value(state.store.get(read.key)));
         }
     }

@@ -8,6 +8,7 @@ use crate::messages::{EntryId, MAX_HEADER_BYTES, RaftMessage};
 use crate::state::RaftState;
 use crate::store::{ClusterDecisions, MAX_PAIR_BYTES, RegisterStore, StorePairs};
 use crate::{Cx, Raft, RaftRole};
+use seedfast::RaftStep;
 use seedfast::prelude::*;
 use serde::{Deserialize, Serialize};
 
@@ -115,9 +116,13 @@ impl Raft {
                 cx.out.sometimes(true, "snapshot-installed");
                 cx.out.sometimes(part.after.is_some(), "snapshot-in-parts");
                 self.counters.snapshots += 1;
+                cx.step(|| RaftStep::Installs { index: transfer.last.index, term: transfer.last.term });
                 self.storage.install(transfer.last, transfer.store, cx);
             }
-            None => cx.send(leader, &RaftMessage::PartReceived { term, id, after }),
+            None => {
+                cx.step(|| RaftStep::Follows { term });
+                cx.send(leader, &RaftMessage::PartReceived { term, id, after });
+            }
         }
     }
 

@@ -113,7 +113,8 @@ impl ReaderShell {
             Some(("kill", "%1")) => return self.end_job(),
             Some(("kill -9", _)) => format!("kill -9 {}", self.process_of_leader()?),
             Some((command, last)) if last.ends_with(".repro") => {
-                format!("{command} {}", labelled(&self.printed, "its bundle")?)
+                // The reader takes it from the latest report.
+                format!("{command} {}", between(&self.printed, "its bundle", "\n")?.trim())
             }
             _ => line.to_owned(),
         };
