@@ -67,6 +67,9 @@ pub fn measure(binary: &Path, subject: &str, options: &Options) -> Result<FindCo
     command.args(["--base", &options.base.to_string()]);
     command.args(["--budget", &options.budget.to_string()]);
     command.args(["--finds", &options.finds.to_string()]);
+    if !options.has_specifications {
+        command.arg("--no-specifications");
+    }
     if let Some(seeds) = options.controls {
         command.args(["--controls", &seeds.to_string()]);
     }

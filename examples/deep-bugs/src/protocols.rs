@@ -4,10 +4,11 @@ use crate::clients::{BenchRequest, BenchResponse};
 use crate::full_raft::{self, FullRaft, FullRaftBug, FullRaftRequest, Options};
 use crate::leaderless::{CasPaxos, LeaderlessBug};
 use crate::paxos::SmallPaxos;
-use crate::raft::SmallRaft;
+use crate::raft::{RaftBug, SmallRaft};
 use crate::registers;
 use crate::vr::{VrBug, VrReplica};
 use crate::zab::{SmallZab, ZabBug};
+use seedfast_protocol::RaftSpecification;
 use seedfast_protocol::prelude::*;
 
 /// Adds assumptions, unless the build is for a commit that has none.
@@ -31,7 +32,16 @@ pub fn vr(bug: VrBug) -> Protocol<VrReplica> {
     )
 }
 
-pub fn full_raft(options: Options) -> Protocol<FullRaft> {
+pub fn full_raft(options: Options, has_specifications: bool) -> Protocol<FullRaft> {
+    let raft = unspecified_full_raft(options);
+    if !has_specifications {
+        return raft;
+    }
+    let raft = raft.specification(RaftSpecification::new());
+    if options.leases { raft.without_rule("confirms a read with a quorum") } else { raft }
+}
+
+fn unspecified_full_raft(options: Options) -> Protocol<FullRaft> {
     // These bugs need five nodes, which a commit without `sizes` would never draw.
     let nodes = if matches!(
         options.bug,
@@ -87,6 +97,11 @@ where
         },
     );
     small(new).clients(3, workload)
+}
+
+pub fn small_raft(bug: RaftBug, has_specifications: bool) -> Protocol<SmallRaft> {
+    let raft = small_store(move |batch| SmallRaft::new(bug, batch, false));
+    if has_specifications { raft.specification(RaftSpecification::new()) } else { raft }
 }
 
 pub fn small_zab(bug: ZabBug) -> Protocol<SmallZab> {

@@ -51,7 +51,7 @@ impl BenchSubject {
     }
 }
 
-pub fn all() -> Vec<BenchSubject> {
+pub fn all(has_specifications: bool) -> Vec<BenchSubject> {
     let mut all = planted("raft", &raft::BUGS, |bug| on_seedfast(WithClients(raft_nodes(bug))));
     all.extend(planted("raft-logs", &raft::BUGS, |bug| {
         on_seedfast(without_clients(move |batch| SmallRaft::new(bug, batch, true)))
@@ -72,12 +72,14 @@ pub fn all() -> Vec<BenchSubject> {
     // Without clients there are no reads, and without time there is no check of liveness.
     let undetectable = ["raft-logs/local-read", "raft-logs/reused-read-id", "naive/commit-stall"];
     all.retain(|subject| !undetectable.contains(&subject.name().as_str()));
-    all.extend(with_assumptions().into_iter().map(|subject| BenchSubject {
+    all.extend(with_assumptions(has_specifications).into_iter().map(|subject| BenchSubject {
         suite: "assumptions",
         is_set_aside: false,
         ..subject
     }));
-    all.extend(ported().into_iter().map(|subject| BenchSubject { suite: "ported", ..subject }));
+    all.extend(
+        ported(has_specifications).into_iter().map(|subject| BenchSubject { suite: "ported", ..subject }),
+    );
     let unseen = planted("leaderless", &leaderless::BUGS, |bug| on_seedfast(protocols::leaderless(bug)));
     all.extend(unseen.into_iter().map(|subject| BenchSubject {
         suite: "unseen",
@@ -90,7 +92,7 @@ pub fn all() -> Vec<BenchSubject> {
 }
 
 /// These bugs prompted the assumptions, so none of them is set aside.
-fn with_assumptions() -> Vec<BenchSubject> {
+fn with_assumptions(has_specifications: bool) -> Vec<BenchSubject> {
     let mut all = planted("vr", &vr::BUGS, |bug| {
         let runner = on_seedfast(protocols::vr(bug));
         // Without `max_down`, two crashes rightly stall it.
@@ -108,16 +110,16 @@ fn with_assumptions() -> Vec<BenchSubject> {
     ];
     for (name, bugs, leases, changes) in rafts {
         all.extend(planted(name, bugs, |bug| {
-            on_seedfast(protocols::full_raft(full_raft::Options { bug, leases, changes }))
+            on_seedfast(protocols::full_raft(full_raft::Options { bug, leases, changes }, has_specifications))
         }));
     }
     all
 }
 
 /// The small protocols once more, as a user would test them.
-fn ported() -> Vec<BenchSubject> {
+fn ported(has_specifications: bool) -> Vec<BenchSubject> {
     let mut all = planted("ported-raft", &raft::BUGS, |bug| {
-        on_seedfast(protocols::small_store(move |batch| SmallRaft::new(bug, batch, false)))
+        on_seedfast(protocols::small_raft(bug, has_specifications))
     });
     all.extend(planted("ported-paxos", &paxos::BUGS, |bug| {
         on_seedfast(protocols::small_store(move |batch| SmallPaxos::new(bug, batch)))

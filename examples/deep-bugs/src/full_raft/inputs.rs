@@ -2,6 +2,7 @@
 
 use super::{FullRaft, FullRaftBug, FullRaftMessage, FullRaftRecord, FullRaftRole, FullRaftTurn, HEARTBEAT};
 
+use seedfast_protocol::RaftStep;
 use seedfast_protocol::prelude::*;
 
 impl TypedProcess for FullRaft {
@@ -100,6 +101,7 @@ impl TypedProcess for FullRaft {
                     && (last >= self.last() || trusts_successor) =>
             {
                 self.disk.write(FullRaftRecord::Term(term, Some(from.0)));
+                self.disk.log.step_when_durable(|| RaftStep::Votes { term, candidate: from }, cx);
                 self.disk.send(from, Vote { term });
                 Self::wait(cx);
             }
@@ -125,10 +127,11 @@ impl TypedProcess for FullRaft {
                     index += 1;
                     if index > self.last().1 || self.at(index).0 != entry.0 {
                         assert!(index > self.commit, "the committed entry {index} is overwritten");
-                        self.overwrite(index, entry);
+                        self.overwrite(index, entry, cx);
                     }
                 }
                 self.apply(commit.min(index), cx);
+                self.report_acknowledgement(index, cx);
                 if self.is_observer && self.has(FullRaftBug::ObserverSkipsSync) {
                     return cx.send(from, &Ack { term, index, sent });
                 }
@@ -177,6 +180,14 @@ impl TypedProcess for FullRaft {
             }
         }
         if self.disk.input(&input, cx) {
+            let (last_term, last_index) = self.last();
+            let vote = self.disk.state.vote.map(NodeId);
+            cx.step(|| RaftStep::Recovers {
+                term: self.term(),
+                vote,
+                last_index: last_index as u64,
+                last_term,
+            });
             self.is_observer = !self.members().contains(cx.node);
             self.leader_seen = (!self.has(FullRaftBug::LeaseRestart)).then(|| self.clock(cx));
             Self::wait(cx);

@@ -11,6 +11,7 @@ pub use requests::operator;
 
 use crate::durable::{GatedState, Recorded};
 use crate::registers::{RegisterMap, RegisterRequest, RegisterResponse};
+use seedfast_protocol::RaftStep;
 use seedfast_protocol::prelude::*;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -206,6 +207,8 @@ impl FullRaft {
         let (term, last) = (self.term() + 1, self.last());
         (self.role, self.supporters, self.votes) = (FullRaftRole::Candidate, 0, 0);
         self.disk.write(FullRaftRecord::Term(term, Some(self.id)));
+        let candidate = cx.node;
+        self.disk.log.step_when_durable(|| RaftStep::Votes { term, candidate }, cx);
         self.disk.send(cx.node, FullRaftMessage::Vote { term });
         for node in self.members().without(cx.node).iter() {
             self.disk.send(
@@ -222,6 +225,7 @@ impl FullRaft {
 
     fn lead(&mut self, cx: FullRaftTurn) {
         cx.log(format_args!("n{} leads term {}", self.id, self.term()));
+        cx.step(|| RaftStep::Leads { term: self.term() });
         (self.role, self.quota) = (FullRaftRole::Leader, QUOTA);
         let (after, keeps) = (self.last().1, self.has(FullRaftBug::StaleMatch));
         for peer in &mut self.peers {
@@ -232,18 +236,33 @@ impl FullRaft {
             };
         }
         self.peers[self.id as usize].matched = 0;
-        self.propose(LoggedCommand::Noop);
+        self.propose(LoggedCommand::Noop, cx);
         cx.set_timer(HEARTBEAT, Duration::from_millis(50));
     }
 
-    fn propose(&mut self, op: LoggedCommand) {
-        self.disk.write(FullRaftRecord::Entry(self.last().1 + 1, (self.term(), op)));
+    fn propose(&mut self, op: LoggedCommand, cx: FullRaftTurn) {
+        self.write_entry(self.last().1 + 1, (self.term(), op), cx);
+    }
+
+    fn write_entry(&mut self, index: usize, entry: FullRaftEntry, cx: FullRaftTurn) {
+        self.disk.write(FullRaftRecord::Entry(index, entry));
+        let index = index as u64;
+        cx.step(|| RaftStep::Appends { index, terms: vec![entry.0] });
+        if let LoggedCommand::Members(voters) = entry.1 {
+            cx.step(|| RaftStep::ChangesMembers { index, voters: PeerSet(voters), outgoing: PeerSet::EMPTY });
+        }
+    }
+
+    fn report_acknowledgement(&mut self, index: usize, cx: FullRaftTurn) {
+        let term = self.term();
+        self.disk.log.step_when_durable(|| RaftStep::Acknowledges { term, index: index as u64 }, cx);
     }
 
     fn replicate(&mut self, to: NodeId, cx: FullRaftTurn) {
         let (term, sent, after) = (self.term(), self.clock(cx), self.peers[to.0 as usize].after);
         self.peers[to.0 as usize].is_busy = true;
         if to == cx.node {
+            self.report_acknowledgement(self.last().1, cx);
             return self.disk.send(to, FullRaftMessage::Ack { term, index: self.last().1, sent });
         }
         let most = if self.has(FullRaftBug::WholeTransfer) { usize::MAX } else { 16 };
@@ -255,6 +274,9 @@ impl FullRaft {
     }
 
     fn apply(&mut self, commit: usize, cx: FullRaftTurn) {
+        if self.commit < commit {
+            cx.step(|| RaftStep::Commits { index: commit as u64 });
+        }
         while self.commit < commit {
             self.commit += 1;
             if let LoggedCommand::Members(members) = self.disk.state.log[self.commit - 1].1 {
@@ -280,9 +302,9 @@ impl FullRaft {
         cx.set_members(self.commit as u64, members);
     }
 
-    fn overwrite(&mut self, index: usize, entry: FullRaftEntry) {
+    fn overwrite(&mut self, index: usize, entry: FullRaftEntry, cx: FullRaftTurn) {
         let discarded = self.disk.state.changes.last().copied().filter(|change| change.0 >= index);
-        self.disk.write(FullRaftRecord::Entry(index, entry));
+        self.write_entry(index, entry, cx);
         if self.has(FullRaftBug::DiscardedChangeStays) && !matches!(entry.1, LoggedCommand::Members(_)) {
             self.disk.state.changes.extend(discarded);
         }

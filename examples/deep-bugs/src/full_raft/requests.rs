@@ -2,6 +2,7 @@
 
 use super::{FullRaft, FullRaftBug, FullRaftRole, FullRaftTurn, LoggedCommand};
 use crate::registers::{RegisterRequest, RegisterResponse};
+use seedfast_protocol::RaftStep;
 use seedfast_protocol::prelude::*;
 use serde::{Deserialize, Serialize};
 
@@ -51,10 +52,12 @@ impl TypedService for FullRaft {
 impl FullRaft {
     fn serve(&mut self, request: RegisterRequest, reply: ReplyTo, cx: FullRaftTurn) {
         if matches!(request, RegisterRequest::Get(_)) && self.options.leases && self.has_lease(cx) {
+            cx.step(|| RaftStep::BeginsRead { id: 0 });
+            cx.step(|| RaftStep::GrantsRead { id: 0, index: self.commit as u64 });
             return cx.respond(reply, &self.store.apply(request));
         }
         self.quota -= 8;
-        self.propose(LoggedCommand::Do(request));
+        self.propose(LoggedCommand::Do(request), cx);
         self.waiting.insert(self.last().1, reply);
     }
 
@@ -66,7 +69,7 @@ impl FullRaft {
         }
         if members != self.members() {
             cx.log(format_args!("proposes members {:05b}", members.0));
-            self.propose(LoggedCommand::Members(members.0));
+            self.propose(LoggedCommand::Members(members.0), cx);
         }
         RegisterResponse::Written
     }

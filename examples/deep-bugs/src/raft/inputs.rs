@@ -3,6 +3,7 @@
 use super::{RaftTurn, SmallRaft, SmallRaftMessage, SmallRaftRecord, TICK};
 use crate::clients::BenchResponse;
 use seedfast_boundary::{DeviceId, Duration, Input, NodeId, PeerSet, Start, TimerId};
+use seedfast_protocol::RaftStep;
 use seedfast_typed::{ReplyTo, TypedProcess};
 
 impl TypedProcess for SmallRaft {
@@ -82,6 +83,7 @@ impl TypedProcess for SmallRaft {
                 self.votes = self.votes.map(|votes| votes.with(from));
                 if self.votes.is_some_and(|votes| votes.len() >= cx.nodes.majority()) {
                     (self.leader, self.votes) = (Some(cx.node), None);
+                    cx.step(|| RaftStep::Leads { term });
                     cx.log(format!("{} leads term {term}", cx.node));
                     self.peers = cx
                         .nodes
@@ -126,6 +128,7 @@ impl TypedProcess for SmallRaft {
             ReadAt { id, index, .. } => self.give_index(cx.node, id, index, cx),
             Confirm { round, .. } => {
                 self.follow(from, cx);
+                cx.step(|| RaftStep::Follows { term });
                 cx.send(from, &Confirmed { term, round });
             }
             Confirmed { round, .. } => {
@@ -157,13 +160,22 @@ impl TypedProcess for SmallRaft {
                 SmallRaftRecord::Term(term, vote) if event.is_recovery => {
                     (self.term, self.vote) = (term, vote.map(NodeId))
                 }
-                SmallRaftRecord::Term(..) => self.unsynced_terms -= 1,
+                // Its log has no `step_when_durable`, so the steps come from the records that have become durable.
+                SmallRaftRecord::Term(term, vote) => {
+                    self.unsynced_terms -= 1;
+                    if let Some(candidate) = vote.map(NodeId) {
+                        cx.step(|| RaftStep::Votes { term, candidate });
+                    }
+                }
                 SmallRaftRecord::Entry(index, entry) if event.is_recovery => {
                     self.log.truncate(index - 1);
                     self.log.push(entry);
                     self.durable = index;
                 }
-                SmallRaftRecord::Entry(..) => {
+                SmallRaftRecord::Entry(index, entry) => {
+                    if entry.term == self.term {
+                        cx.step(|| RaftStep::Acknowledges { term: entry.term, index: index as u64 });
+                    }
                     if let Some((index, true)) = self.unsynced_entries.pop_front() {
                         self.durable = index.min(self.log.len());
                     }
@@ -171,6 +183,13 @@ impl TypedProcess for SmallRaft {
             }
         }
         if event.is_recovery {
+            let (last_term, last_index) = self.position(self.log.len());
+            cx.step(|| RaftStep::Recovers {
+                term: self.term,
+                vote: self.vote,
+                last_index: last_index as u64,
+                last_term,
+            });
             self.is_recovered = true;
             cx.set_timer(TICK, Duration::from_millis(50));
             Self::wait_for_leader(cx);

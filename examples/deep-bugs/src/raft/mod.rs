@@ -8,6 +8,7 @@ pub use bugs::{BUGS, RaftBug};
 
 use crate::clients::{BenchRequest, BenchResponse};
 use seedfast_boundary::{Duration, NodeId, PeerSet, TimerId};
+use seedfast_protocol::RaftStep;
 use seedfast_typed::{Context, ReplyTo, TypedWal};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -138,6 +139,7 @@ impl SmallRaft {
                 *is_kept &= *at < index || self.bug == RaftBug::StaleFlush;
             }
         }
+        cx.step(|| RaftStep::Appends { index: index as u64, terms: vec![entry.term] });
         self.log.push(entry);
         self.unsynced_entries.push_back((index, true));
         self.wal.append(SmallRaftRecord::Entry(index, entry));
@@ -194,6 +196,9 @@ impl SmallRaft {
     }
 
     fn apply(&mut self, commit: usize, cx: RaftTurn) {
+        if self.commit < commit {
+            cx.step(|| RaftStep::Commits { index: commit as u64 });
+        }
         while self.commit < commit {
             let entry = self.log[self.commit];
             self.commit += 1;
@@ -222,6 +227,7 @@ impl SmallRaft {
         if self.position(self.commit).0 != self.term || self.rounds.iter().any(|round| round.id == id) {
             return;
         }
+        cx.step(|| RaftStep::BeginsRead { id });
         if self.bug == RaftBug::LocalRead {
             return self.give_index(from, id, self.commit, cx);
         }
@@ -238,6 +244,9 @@ impl SmallRaft {
     }
 
     fn give_index(&mut self, to: NodeId, id: u64, index: usize, cx: RaftTurn) {
+        if self.leads(cx) {
+            cx.step(|| RaftStep::GrantsRead { id, index: index as u64 });
+        }
         if to != cx.node {
             cx.send(to, &SmallRaftMessage::ReadAt { term: self.term, id, index });
         } else if let Some(read) = self.reads.get_mut(&id) {
