@@ -5,8 +5,10 @@
 //! needs the feature `sim`, except for adding a specification to a `Protocol`.
 
 mod paxos;
+mod raft;
 
 pub use paxos::{PaxosSpecification, PaxosStep, PaxosVote};
+pub use raft::{RaftSpecification, RaftStep};
 
 use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
 use serde::Serialize;
