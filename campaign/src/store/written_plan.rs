@@ -75,8 +75,6 @@ impl Serialize for InReadingOrder<'_> {
     }
 }
 
-}
-
 /// Formats nanoseconds without a loss.
 fn with_unit(nanos: i128) -> String {
     exact_down_to(TimeUnit::Nanos, nanos)
