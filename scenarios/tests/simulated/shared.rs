@@ -105,6 +105,15 @@ fn clocks_keep_within_the_bound_of_leases() {
     assert!(leased > 50, "{leased}");
 }
 
+/// This seed draws slow syncs, which the table replaces. Its clients still waited 6.7 s for a lost request (I27).
+#[test]
+fn clients_retry_within_the_deadlines_of_the_disks_that_a_run_has() {
+    let seed = 137_486_045_134_370;
+    let plan = EVERYTHING.plan_typed(seed);
+    assert_eq!(plan.released().workload["attempt-millis"], 300);
+    trace(&EVERYTHING, &plan, seed);
+}
+
 /// A turn after such a pause is observed long after the time that its clock shows, so I36 does not apply.
 #[test]
 fn the_judge_of_leases_sees_a_stale_clock_in_a_listed_strike() {

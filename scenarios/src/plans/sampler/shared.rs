@@ -3,8 +3,9 @@
 //! The other samplers aim at what the core is known to do. These seeds add what none of them has: triggers, early timers
 //! and very late messages. They damage no device and impair no node, so every replica has to recover after the heal.
 
+use super::bounds::SLOW_SYNC;
 use super::{Draws, MILLI, Sketch};
-use crate::workload::Workload;
+use crate::workload::{self, Workload};
 use seedfast_core::PeerSet;
 use seedfast_core::paxos::timer::Timer;
 use seedfast_harness::__private::{
@@ -32,6 +33,11 @@ pub(crate) fn plan(mut sketch: Sketch, seed: u64, finish: fn(Sketch) -> Plan) ->
     let kind = drawn.seed_kind().expect("a search names its kind").to_owned();
     let mut shared = drawn.into_schedule();
 
+    if sketch.disk.sync_min >= SLOW_SYNC {
+        // Clients wait seconds for such a disk. Without it, the retry of a lost request would come after the deadlines.
+        sketch.workload.attempt_millis = workload::calm().attempt_millis;
+        sketch.workload.patience_millis = workload::calm().patience_millis;
+    }
     // The deadlines, and with them the end of the run, follow from these.
     sketch.network = shared.network;
     sketch.disk = Disk { caches: sketch.disk.caches, ..shared.disk };
