@@ -13,6 +13,8 @@ pub(crate) struct CaughtPanic {
     pub(crate) text: String,
     /// The invariant is `panic`, or the number of a contract.
     pub(crate) identity: FailureIdentity,
+    /// Names an earlier panic of the same turn. It is no part of the trace.
+    remark: String,
 }
 
 impl CaughtPanic {
@@ -20,7 +22,13 @@ impl CaughtPanic {
     pub(crate) fn into_failure(self, node: Option<u8>) -> FailureRecord {
         let who = node.map_or("the scene".to_string(), |node| format!("n{node}"));
         let what = format!("{who}: {}", self.text);
-        let mut record = FailureRecord { identity: self.identity, what, node, ..FailureRecord::default() };
+        let mut record = FailureRecord {
+            identity: self.identity,
+            what,
+            remark: self.remark,
+            node,
+            ..FailureRecord::default()
+        };
         if record.identity.invariant.is_empty() {
             // `resume_unwind` bypasses the hook.
             record.identity.invariant = "panic".to_owned();
@@ -49,13 +57,15 @@ fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
     let contract = message.strip_prefix("contract ").and_then(|rest| rest.split([' ', ':']).next());
     let mut identity =
         FailureIdentity { invariant: contract.unwrap_or("panic").to_owned(), ..FailureIdentity::default() };
-    let Some(place) = info.location() else { return CaughtPanic { text: message.to_owned(), identity } };
+    let Some(place) = info.location() else {
+        return CaughtPanic { text: message.to_owned(), identity, remark: String::new() };
+    };
     // Only the file's name is used, because a path depends on this machine and the message is part of the trace.
     let file = place.file().rsplit(['/', '\\']).next().unwrap_or_default();
     if contract.is_none() {
         identity.set_panic(message, file, Some(place.column()));
     }
-    CaughtPanic { text: format!("{message} ({file}:{})", place.line()), identity }
+    CaughtPanic { text: format!("{message} ({file}:{})", place.line()), identity, remark: String::new() }
 }
 
 /// Runs `body`. A panic's message and location are returned as the error, and nothing is printed.
@@ -90,8 +100,21 @@ pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, Box<CaughtPanic>> 
 #[inline]
 pub fn with_caught_panic<T>(node: NodeId, work: impl FnOnce() -> T) -> (T, Option<Box<FailureRecord>>) {
     HAS_PANICKED.set(false);
-    let result = work();
+    let result = catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|payload| {
+        mention_first_panic();
+        resume_unwind(payload)
+    });
     (result, HAS_PANICKED.get().then(|| take_first_panic(node)))
+}
+
+/// A panic that ends a turn often follows from one that was caught, as when a task has dropped its channel.
+#[cold]
+fn mention_first_panic() {
+    CATCHING.with_borrow_mut(|Catching { panic, first, .. }| {
+        if HAS_PANICKED.get() && first != panic {
+            panic.remark = format!("\nnote: a panic was caught just before: {}", first.text);
+        }
+    });
 }
 
 #[cold]

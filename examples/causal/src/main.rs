@@ -63,3 +63,19 @@ fn sticky_clients_see_a_causal_store() -> impl Scenario {
 fn clients_with_tokens_do_too() -> impl Scenario {
     with_tokens().strict()
 }
+
+#[test]
+fn seeds_find_each_planted_bug() {
+    use seedfast::simulation::world::{NoTrace, World};
+
+    for bug in ["1", "2", "3"] {
+        let planted = with_tokens().with_parameters("planted", &[("bug", bug)].into()).unwrap().unwrap();
+        let is_found = (0..1_000).any(|seed| {
+            let plan = planted.plan(seed);
+            let mut scene = planted.scene(&plan, seed).unwrap();
+            let outcome = World::new().run(seed, &plan.schedule, &mut *scene, &mut NoTrace);
+            outcome.broken.is_some_and(|broken| broken.violation.invariant == "causal-convergence")
+        });
+        assert!(is_found, "bug {bug}");
+    }
+}

@@ -32,6 +32,8 @@ struct PrintingProcess {
     /// `None` after an operation in doubt, because Jepsen's checkers expect a new process then.
     number: Option<u64>,
     pending: Option<(u32, ResultForm)>,
+    /// Whether a causal model judges it, for which it stays one session.
+    is_session: bool,
 }
 
 /// What all lines of a node show.
@@ -53,6 +55,7 @@ struct HistoryAssembler<'a> {
     functions: BTreeSet<&'a str>,
     processes: BTreeMap<(u8, Datum), PrintingProcess>,
     process_count: u64,
+    causal_nodes: BTreeSet<u8>,
     appended: BTreeSet<(Datum, Datum)>,
     /// Whether some operation may have stored a text.
     has_texts: bool,
@@ -67,6 +70,8 @@ pub(super) fn assemble<'a>(
 ) -> AssembledHistory<'a> {
     let mut assembler = HistoryAssembler::default();
     let nodes = assembler.survey(lines, is_expected, model);
+    let causal = nodes.iter().filter(|(_, habits)| habits.model.is_some_and(ConsistencyModel::is_causal));
+    assembler.causal_nodes.extend(causal.map(|(node, _)| *node));
     for line in lines {
         let node = &nodes[&line.node];
         let entry = line.entry();
@@ -251,6 +256,7 @@ impl<'a> HistoryAssembler<'a> {
         form: ResultForm,
     ) {
         let process = self.processes.entry((line.node, id)).or_default();
+        process.is_session = self.causal_nodes.contains(&line.node);
         let history = &mut self.assembled.history;
         if let Some((abandoned, _)) = process.pending {
             process.leave_in_doubt(history, abandoned);
@@ -296,7 +302,7 @@ impl<'a> HistoryAssembler<'a> {
 impl PrintingProcess {
     fn leave_in_doubt(&mut self, history: &ClientHistory, operation: u32) {
         // A watch has no late effect, and its process stands for the position of the consumer.
-        if &*history.operations()[operation as usize].f != "watch" {
+        if &*history.operations()[operation as usize].f != "watch" && !self.is_session {
             self.number = None;
         }
     }

@@ -102,6 +102,20 @@ fn the_report_of_a_later_symptom_shows_the_panic_and_keeps_its_kind() {
 }
 
 #[test]
+fn a_panic_that_ends_the_turn_names_the_one_before_it() {
+    let protocol = Protocol::without_clients("tasks", 2, |config| {
+        let node = config.node;
+        assert!(catch_unwind(|| asserts(node)).is_ok(), "the task has ended");
+        TaskRunner { task: |_| (), has_failed: false, ticks: 0 }
+    });
+    let text = report(protocol, 1);
+    assert!(
+        text.contains("the task has ended") && text.contains("just before: the task's assertion"),
+        "{text}"
+    );
+}
+
+#[test]
 fn no_remedy_asks_a_protocol_to_print() {
     let text = report(runners(|_| ()).never("no error", |line| line.contains("error")), 1);
     assert!(text.contains("no-output") && text.contains("`cx.log`") && !text.contains("print"), "{text}");

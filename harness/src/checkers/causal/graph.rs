@@ -31,7 +31,7 @@ pub(super) enum CausalEdge {
     Conflict(u32),
 }
 
-/// A write's place in a *chain*: a sequence of writes of one process, each of which precedes the next.
+/// A write's place in a *chain*: a sequence of writes, each of which precedes the next.
 #[derive(Clone, Copy)]
 struct ChainPlace {
     chain: u32,
@@ -46,9 +46,17 @@ struct CausalVertex {
     previous: Option<u32>,
     /// Present for a read that has succeeded.
     source: Option<ReadSource>,
-    /// Present for a write that has taken effect.
+    /// Whether it is a write that has taken effect.
+    is_write: bool,
+    /// For a write that has succeeded: the preceding such write of its process, and whether a later one follows.
+    previous_write: Option<u32>,
+    has_next_write: bool,
+    /// Present for a write, once the clocks are known.
     place: Option<ChainPlace>,
-    conflicts: Vec<WriteConflict>,
+    /// For each chain, the position of the latest write that precedes or is this operation. It lacks the later chains.
+    clock: Vec<u32>,
+    /// By the chain of the loser. The latest loser of a chain implies the earlier ones.
+    conflicts: BTreeMap<u32, WriteConflict>,
 }
 
 pub(super) struct CausalGraph<'a> {
@@ -58,9 +66,6 @@ pub(super) struct CausalGraph<'a> {
     operations: Vec<CausalVertex>,
     /// For each key and each chain that writes it, those writes in their order.
     writes_by_key: Vec<BTreeMap<u32, Vec<u32>>>,
-    chains: usize,
-    /// For each operation and each chain, the position of the latest write that precedes or is that operation.
-    clocks: Vec<u32>,
 }
 
 fn is_read(operation: &ClientOperation) -> bool {
@@ -75,18 +80,9 @@ impl<'a> CausalGraph<'a> {
             reads: Vec::new(),
             operations: vec![CausalVertex::default(); history.operations().len()],
             writes_by_key: Vec::new(),
-            chains: 0,
-            clocks: Vec::new(),
         };
         graph.find_sources(initial)?;
-        graph.find_chains();
-        if graph.chains.saturating_mul(graph.operations.len()) > MAX_CLOCK_ENTRIES {
-            return Err(format!(
-                "{} operations times {} writing processes exceed {MAX_CLOCK_ENTRIES}: use fewer of either",
-                graph.operations.len(),
-                graph.chains
-            ));
-        }
+        graph.link_sessions();
         Ok(graph)
     }
 
@@ -130,7 +126,7 @@ impl<'a> CausalGraph<'a> {
 
     /// Links the operations of each process. A write in doubt counts only if it was read, and it may have taken effect
     /// after the later operations of its process.
-    fn find_chains(&mut self) {
+    fn link_sessions(&mut self) {
         let mut is_observed = vec![false; self.operations.len()];
         for read in &self.reads {
             if let ReadSource::Write(write) = self.source(*read) {
@@ -138,7 +134,7 @@ impl<'a> CausalGraph<'a> {
             }
         }
         let mut latest_operations = BTreeMap::<u64, u32>::new();
-        let mut latest_writes = BTreeMap::<u64, ChainPlace>::new();
+        let mut latest_writes = BTreeMap::<u64, u32>::new();
         for (operation, number) in self.history.operations().iter().zip(0..) {
             if !operation.is_ok() && !is_observed[number as usize] {
                 continue;
@@ -148,20 +144,14 @@ impl<'a> CausalGraph<'a> {
             if operation.is_ok() {
                 latest_operations.insert(operation.process, number);
             }
-            if is_read(operation) {
-                continue;
+            own.is_write = !is_read(operation);
+            if own.is_write
+                && operation.is_ok()
+                && let Some(earlier) = latest_writes.insert(operation.process, number)
+            {
+                own.previous_write = Some(earlier);
+                self.operations[earlier as usize].has_next_write = true;
             }
-            let place = match latest_writes.remove(&operation.process) {
-                Some(ChainPlace { chain, position }) => ChainPlace { chain, position: position + 1 },
-                None => ChainPlace { chain: self.chains as u32, position: 1 },
-            };
-            self.chains = self.chains.max(place.chain as usize + 1);
-            // One in doubt precedes no later write of its process, so it ends its chain.
-            if operation.is_ok() {
-                latest_writes.insert(operation.process, place);
-            }
-            own.place = Some(place);
-            self.writes_by_key[own.key as usize].entry(place.chain).or_default().push(number);
         }
     }
 
@@ -175,17 +165,21 @@ impl<'a> CausalGraph<'a> {
 
     /// Returns the writes that have taken effect.
     pub(super) fn writes(&self) -> impl Iterator<Item = u32> {
-        (0..self.len() as u32).filter(|number| self.operations[*number as usize].place.is_some())
+        (0..self.len() as u32).filter(|number| self.operations[*number as usize].is_write)
     }
 
     /// Whether an operation is a write to the key of another.
     pub(super) fn writes_key_of(&self, write: u32, other: u32) -> bool {
         let write = &self.operations[write as usize];
-        write.place.is_some() && write.key == self.operations[other as usize].key
+        write.is_write && write.key == self.operations[other as usize].key
     }
 
     pub(super) fn add_conflict(&mut self, winner: u32, conflict: WriteConflict) {
-        self.operations[winner as usize].conflicts.push(conflict);
+        let chain = self.place(conflict.loser).chain;
+        let known = self.operations[winner as usize].conflicts.get(&chain);
+        if known.is_none_or(|known| self.precedes(known.loser, conflict.loser)) {
+            self.operations[winner as usize].conflicts.insert(chain, conflict);
+        }
     }
 
     /// Returns the operations that have an edge to this one.
@@ -196,7 +190,7 @@ impl<'a> CausalGraph<'a> {
             _ => None,
         };
         let losers =
-            own.conflicts.iter().map(|conflict| (conflict.loser, CausalEdge::Conflict(conflict.read)));
+            own.conflicts.values().map(|conflict| (conflict.loser, CausalEdge::Conflict(conflict.read)));
         own.previous.map(|previous| (previous, CausalEdge::Session)).into_iter().chain(write).chain(losers)
     }
 
@@ -237,29 +231,64 @@ impl<'a> CausalGraph<'a> {
         Ok(order)
     }
 
-    /// Computes the vector clocks, in an order that has each operation after its causes.
-    pub(super) fn set_clocks(&mut self, order: &[u32]) {
-        let mut clocks = vec![0; self.len() * self.chains];
+    /// Computes the vector clocks, in an order that has each operation after its causes. The error says that they are too large.
+    pub(super) fn set_clocks(&mut self, order: &[u32]) -> Result<(), String> {
+        // The last write of each chain so far.
+        let mut tails: Vec<u32> = Vec::new();
+        let mut entries = 0;
         for &number in order {
-            let own = number as usize * self.chains;
+            let mut clock = vec![0; tails.len()];
             for (cause, _) in self.causes(number) {
-                let other = cause as usize * self.chains;
-                for chain in 0..self.chains {
-                    clocks[own + chain] = clocks[own + chain].max(clocks[other + chain]);
+                for (own, other) in clock.iter_mut().zip(&self.operations[cause as usize].clock) {
+                    *own = (*own).max(*other);
                 }
             }
-            if let Some(ChainPlace { chain, position }) = self.operations[number as usize].place {
-                clocks[own + chain as usize] = position;
+            if self.operations[number as usize].is_write {
+                let chain = self.chain_for(number, &clock, &tails).unwrap_or_else(|| {
+                    tails.push(number);
+                    clock.push(0);
+                    tails.len() - 1
+                });
+                tails[chain] = number;
+                clock[chain] += 1;
+                let own = &mut self.operations[number as usize];
+                own.place = Some(ChainPlace { chain: chain as u32, position: clock[chain] });
+                self.writes_by_key[own.key as usize].entry(chain as u32).or_default().push(number);
             }
+            entries += clock.len();
+            if entries > MAX_CLOCK_ENTRIES {
+                return Err(format!(
+                    "{} concurrent sessions are too many for {} operations: use fewer of either",
+                    tails.len(),
+                    self.len()
+                ));
+            }
+            clock.shrink_to_fit();
+            self.operations[number as usize].clock = clock;
         }
-        self.clocks = clocks;
+        Ok(())
+    }
+
+    /// Returns a chain that a write can continue. Clients often get a new process after a timeout, so one that has ended
+    /// passes its chain on, and the clocks stay short.
+    fn chain_for(&self, write: u32, clock: &[u32], tails: &[u32]) -> Option<usize> {
+        if let Some(previous) = self.operations[write as usize].previous_write {
+            return Some(self.place(previous).chain as usize);
+        }
+        tails.iter().zip(clock).position(|(tail, seen)| {
+            !self.operations[*tail as usize].has_next_write && self.place(*tail).position == *seen
+        })
+    }
+
+    fn place(&self, write: u32) -> ChainPlace {
+        self.operations[write as usize].place.expect("the write has taken effect")
     }
 
     /// Whether a write causally precedes another operation.
     pub(super) fn precedes(&self, write: u32, later: u32) -> bool {
-        let ChainPlace { chain, position } =
-            self.operations[write as usize].place.expect("it has taken effect");
-        write != later && self.clocks[later as usize * self.chains + chain as usize] >= position
+        let ChainPlace { chain, position } = self.place(write);
+        let seen = self.operations[later as usize].clock.get(chain as usize);
+        write != later && seen.is_some_and(|seen| *seen >= position)
     }
 
     /// Returns for each chain the latest write to the key of a read that precedes the read.

@@ -12,7 +12,7 @@
 //! | `CyclicCF` | `diverged` | no single order of the concurrent writes explains all reads. Only convergence forbids it |
 //!
 //! The causal order is the closure of the order within each process, and of the edges from a write to its reads. Real time
-//! is no part of it. Vector clocks represent it, so the time is about proportional to operations times writing processes.
+//! is no part of it. Vector clocks represent it, so the time is about proportional to operations times concurrent sessions.
 
 mod explain;
 mod graph;
@@ -45,12 +45,16 @@ pub(super) fn check(
             });
         }
     }
-    match graph.sorted() {
-        Ok(order) => graph.set_clocks(&order),
+    let order = match graph.sorted() {
+        Ok(order) => order,
         Err(on_cycle) => return explain::report_cycle(&graph, "causal-cycle", on_cycle, analysis),
+    };
+    if let Err(why) = graph.set_clocks(&order) {
+        return analysis.undecided = Some(why);
     }
 
-    let mut conflicts = Vec::new();
+    // The chains of stale reads must not pass through conflicts, so those are added afterwards.
+    let mut fresh = Vec::new();
     for &read in &graph.reads {
         let source = graph.source(read);
         let is_replaced_by = |write| match source {
@@ -58,20 +62,23 @@ pub(super) fn check(
             ReadSource::Write(returned) => graph.precedes(returned, write),
             ReadSource::Unwritten => false,
         };
-        // An earlier write of a process precedes its latest one, so it can show nothing that the latest does not.
-        let latest: Vec<u32> = graph.latest_writes_before(read).collect();
-        if latest.iter().any(|write| is_replaced_by(*write)) {
+        // An earlier write of a chain precedes its latest one, so it can show nothing that the latest does not.
+        if graph.latest_writes_before(read).any(is_replaced_by) {
             explain::report_stale(&graph, read, &is_replaced_by, analysis);
-        } else if let ReadSource::Write(winner) = source
-            && model == ConsistencyModel::CausalConvergence
-        {
-            let concurrent =
-                latest.into_iter().filter(|write| *write != winner && !graph.precedes(*write, winner));
-            conflicts.extend(concurrent.map(|loser| (winner, WriteConflict { loser, read })));
+        } else if let ReadSource::Write(winner) = source {
+            fresh.push((read, winner));
         }
     }
-    for (winner, conflict) in conflicts {
-        graph.add_conflict(winner, conflict);
+    if model != ConsistencyModel::CausalConvergence {
+        return;
+    }
+
+    for (read, winner) in fresh {
+        let is_concurrent = |write: &u32| *write != winner && !graph.precedes(*write, winner);
+        let losers: Vec<u32> = graph.latest_writes_before(read).filter(is_concurrent).collect();
+        for loser in losers {
+            graph.add_conflict(winner, WriteConflict { loser, read });
+        }
     }
     if let Err(on_cycle) = graph.sorted() {
         explain::report_cycle(&graph, "diverged", on_cycle, analysis);

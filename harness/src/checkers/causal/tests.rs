@@ -1,7 +1,7 @@
 //! The checker beside a brute-force reading of the definitions, and its explanations.
 
 use crate::checkers::ConsistencyModel::{self, Causal, CausalConvergence};
-use crate::checkers::{Analysis, ClientHistory, CompletionType, Datum, EntrySource, check};
+use crate::checkers::{Analysis, ClientHistory, CompletionType, Datum, EntrySource, HistoryFile, check};
 use crate::sampler::{Draw, Draws};
 
 /// Parses operations such as `0wx1` (process 0 writes 1 to x), `1rx0` (0 is the initial value), `0?x2` (a write in doubt)
@@ -178,11 +178,31 @@ fn a_long_history_needs_no_deep_stack_and_no_search_for_each_stale_read() {
 }
 
 #[test]
-fn too_many_writing_processes_are_undecided() {
-    let mut history = ClientHistory::default();
-    for process in 0..12_000 {
-        let number = history.invoke(0, EntrySource::Unknown, process, "write", Datum::Null, process.into());
-        history.complete(0, EntrySource::Unknown, number, CompletionType::Ok, Datum::Null);
-    }
-    assert!(check(&history, Causal).unwrap().undecided.unwrap().contains("12000 writing processes"));
+fn only_sessions_that_are_concurrent_count_towards_the_limit() {
+    let sessions = |reads_first: bool| {
+        let mut history = ClientHistory::default();
+        for process in 1..=17_000 {
+            let mut add = |f, argument, result| {
+                let number = history.invoke(0, EntrySource::Unknown, process, f, Datum::Null, argument);
+                history.complete(0, EntrySource::Unknown, number, CompletionType::Ok, result);
+            };
+            if reads_first && process > 1 {
+                add("read", Datum::Null, Datum::from(process - 1));
+            }
+            add("write", Datum::from(process), Datum::Null);
+        }
+        check(&history, CausalConvergence).unwrap()
+    };
+    assert_eq!(sessions(true).violation(), None);
+    assert!(sessions(false).undecided.unwrap().contains("concurrent sessions are too many"));
+}
+
+#[test]
+fn a_file_needs_no_invocations_but_its_processes() {
+    let read = |text: &str| HistoryFile::read_for(&mut text.as_bytes(), Some(Causal));
+    let text =
+        "{:type :ok :f :write :value [x 1] :process 0}\n{:type :ok :f :read :value [x nil] :process 0}";
+    assert_eq!(check(&read(text).unwrap().history, Causal).unwrap().anomalies[0].name, "stale");
+    assert!(read(&text.replace(":process", ":session")).unwrap_err().what.contains("has no `process`"));
+    assert!(HistoryFile::read(&mut text.as_bytes()).is_err());
 }

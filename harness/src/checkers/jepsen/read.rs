@@ -254,6 +254,9 @@ impl HistoryReader {
         {
             entry.value = value.clone();
         }
+        if self.ignores_time && entry.process.is_null() {
+            return Err("the entry has no `process`: a causal model needs that to know its session".into());
+        }
         let process = self.process_number(&entry);
         let subject = || match &entry.process {
             Datum::Null => "an entry without a `process`".into(),

@@ -203,7 +203,8 @@ impl AdapterStep<'_, '_> {
     fn complete(&mut self, request: &WorkloadRequest, result: &AdapterResult) {
         if self.state.phase != AdapterPhase::Setup {
             self.record(result.outcome.name(), request, &result.value, result.error.as_deref());
-            if result.outcome == CompletionType::Info {
+            // A causal model judges the whole session, and does not order an operation in doubt before later ones.
+            if result.outcome == CompletionType::Info && !self.run.workload.model.is_causal() {
                 self.state.process += self.run.clients;
             }
         }

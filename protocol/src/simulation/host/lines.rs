@@ -61,9 +61,14 @@ fn count_collectors(change: isize) {
     }
 }
 
+/// Adds a library's line, and undoes what formatting it has done to the keys of hash maps.
+fn add_library_line(line: String) {
+    restore_hash_keys();
+    add_line(line);
+}
+
 /// Adds a line to the present turn, if a replay collects them.
 pub(super) fn add_line(line: String) {
-    restore_hash_keys();
     LINES.with_borrow_mut(|lines| lines.as_mut().map(|lines| lines.push(line)));
 }
 
@@ -79,7 +84,7 @@ impl log::Log for LineCollector {
     fn log(&self, record: &log::Record<'_>) {
         if log::Log::enabled(self, record.metadata()) {
             save_hash_keys();
-            add_line(format!("{} {}: {}", record.level(), record.target(), record.args()));
+            add_library_line(format!("{} {}: {}", record.level(), record.target(), record.args()));
         }
     }
 
@@ -106,7 +111,7 @@ impl Subscriber for LineCollector {
                 name => write!(line, " {name}={value:?}"),
             };
         });
-        add_line(line);
+        add_library_line(line);
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {

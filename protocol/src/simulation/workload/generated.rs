@@ -86,7 +86,7 @@ impl<Q: Clone + Debug + 'static, R: Clone + Debug + 'static> ClientWorkload<Q, R
 
     fn generated(generate: RequestGenerator<Q, R>, check: Option<ModelCheck<Q, R>>) -> Self {
         // A longer history could exceed the budget of the search.
-        let fixed = FixedSettings { operations: check.is_some(), ..FixedSettings::default() };
+        let fixed = FixedSettings { operations: check.is_some(), model: true, ..FixedSettings::default() };
         let factory: SourceFactory<Q, R> = Box::new(move |settings, setup| {
             setup.arrivals.keeps_responses.set(check.is_some());
             Box::new(GeneratedSource {

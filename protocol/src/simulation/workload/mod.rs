@@ -46,6 +46,8 @@ struct FixedSettings {
     operations: bool,
     timeout: bool,
     final_read_after: bool,
+    /// Whether the user's own model, or none, takes the place of that of the settings.
+    model: bool,
 }
 
 /// Identifies a request within a run. All attempts of a request have the same id.
@@ -139,6 +141,11 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
 
     pub(super) fn begin(&self, setup: &ClientsSetup) -> Result<Box<dyn RequestSource<Q, R>>, String> {
         self.settings.check().map_err(|why| format!("in the workload of the clients, {why}"))?;
+        if self.fixed.model && self.settings.model.is_causal() {
+            return Err(
+                "a causal model cannot judge your own requests: use `ClientWorkload::registers`".to_owned()
+            );
+        }
         let source = (self.factory)(self.settings_for(&setup.phases), setup);
         Ok(if setup.phases.ends_steady { Box::new(SteadySource::new(source, setup)) } else { source })
     }
