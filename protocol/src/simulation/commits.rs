@@ -9,7 +9,7 @@ use std::fmt::Debug;
 /// A node with a replicated log, as [`commits_survive`](crate::Protocol::commits_survive) and
 /// [`electable_hold_commits`](crate::Protocol::electable_hold_commits) read it. The first entry has the index 1.
 pub trait ReplicatedLog: TypedProcess + 'static {
-    /// What tells two entries at one index apart: the entry itself, or its term.
+    /// What distinguishes two entries at one index: the entry itself, or its term.
     type Entry: PartialEq + Debug;
 
     /// Returns the index up to which the node has all entries and regards them as committed, or `None` while it recovers.

@@ -215,7 +215,7 @@ fn a_broken_rule_is_found_in_every_world_and_can_be_turned_off() {
 }
 
 #[test]
-fn a_directed_test_tells_the_specification_of_a_lost_disk() {
+fn a_directed_test_reports_a_lost_disk_to_the_specification() {
     let protocol = electors(ElectionBug::None).recovers_lost_data().specification(STARTS);
     let message = panic_of(|| {
         protocol.directed().run(|cluster| {
