@@ -68,7 +68,7 @@ pub struct PaxosVote<B, V> {
 /// Judges each [`PaxosStep<B, V>`] by the guards of the algorithm.
 #[derive(Clone, Debug)]
 pub struct PaxosSpecification<B, V> {
-    ballots: BTreeMap<B, PhaseOne>,
+    ballots: BTreeMap<B, SpecifiedBallot>,
     slots: BTreeMap<u64, SpecifiedSlot<B, V>>,
     /// The promises that each node has announced since it got its device, without those that later ones imply.
     promises: BTreeMap<NodeId, Vec<(B, Range<u64>)>>,
@@ -76,7 +76,7 @@ pub struct PaxosSpecification<B, V> {
 
 /// Who has begun a ballot and who has promised it. Slots may use the same ballot independently.
 #[derive(Clone, Debug, Default)]
-struct PhaseOne {
+struct SpecifiedBallot {
     prepares: Vec<(NodeId, Incarnation, Range<u64>)>,
     promises: Vec<(NodeId, Range<u64>)>,
 }

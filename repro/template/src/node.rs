@@ -40,7 +40,7 @@ pub(crate) enum QuorumMessage {
 
 /// The steps of the algorithm, which the specification in `simulation.rs` checks.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum RegisterStep {
+pub(crate) enum AbdStep {
     /// The node has these contents, or newer ones, on its device.
     Stores { key: u64, contents: VersionedValue },
     /// The node responds to a client that has written or read these contents.
@@ -97,7 +97,7 @@ impl RegisterNode {
         }
         if round.is_storing {
             let (NodeRequest::Put(key, _) | NodeRequest::Get(key)) = round.request;
-            cx.step(|| RegisterStep::Responds { key, contents: round.contents });
+            cx.step(|| AbdStep::Responds { key, contents: round.contents });
         }
         let contents = match round.request {
             NodeRequest::Put(..) if round.is_storing => {
@@ -143,7 +143,7 @@ impl TypedProcess for RegisterNode {
                     }
                     self.registers.insert(key, contents);
                 }
-                self.log.step_when_durable(|| RegisterStep::Stores { key, contents }, cx);
+                self.log.step_when_durable(|| AbdStep::Stores { key, contents }, cx);
                 self.log.send_when_durable(from, &QuorumMessage::Reply { round, contents }, cx);
             }
         }
@@ -165,7 +165,7 @@ impl TypedProcess for RegisterNode {
         if event.is_recovery {
             self.registers = event.checkpoint.unwrap_or_default();
             self.registers.extend(event.records);
-            cx.step(|| RegisterStep::Recovers { registers: self.registers.clone() });
+            cx.step(|| AbdStep::Recovers { registers: self.registers.clone() });
         }
         if self.log.needs_checkpoint()
             && let Err(error) = self.log.checkpoint(&self.registers)
