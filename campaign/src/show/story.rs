@@ -4,17 +4,20 @@
 //! a fault. The *principals*, the nodes that the violation names or at which it was found, count for more than the
 //! others. A row like one that is already selected counts for less, so that heartbeats do not fill the story.
 
+mod relevance;
+
 use super::causes::EdgeKind;
 use super::decisions::DecidingStep;
 use super::excerpt::causal_past;
 use super::messages::{Class, ShownMessage, slots};
 use super::picture::Picture;
 use super::record::{RecordDetail, ShownRecord};
-use super::{CAUGHT_PANIC_LEVEL, Drawing, anomaly, is_storm};
+use super::{Drawing, anomaly, is_storm};
 use crate::base::text::clipped;
 use crate::explain::faults::{FaultCourse, InjectedFault};
 use crate::explain::seconds;
-use seedfast_sim::__private::{BTreeMap, BTreeSet, names_node, reporting_client};
+use relevance::{library_line_weights, relevance, select};
+use seedfast_sim::__private::{names_node, reporting_client};
 use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
 use std::ops::Range;
@@ -26,12 +29,6 @@ const STORM_ROWS: usize = 8;
 /// Number of kinds of messages that are shown of the last rows of a stall, and number of those rows.
 const LAST_KINDS: usize = 3;
 const LAST_ROWS: usize = 100;
-/// The distance in rows from the failure or a fault at which a row is half as relevant.
-const HALF_DISTANCE: f64 = 8.0;
-/// Number of faults, the latest ones, whose surroundings are relevant.
-const FAULTS: usize = 4;
-/// The relevance of the only row that shares a word or a slot with the violation.
-const MENTION: f64 = 6.0;
 /// Maximum number of steps that are followed back from the failure to what triggered each, and the relevance of the last.
 const TRIGGERS: usize = 6;
 const TRIGGER: f64 = 2.0;
@@ -39,13 +36,6 @@ const TRIGGER: f64 = 2.0;
 const NAMED: f64 = 1e6;
 /// The relevance of the messages that decided such a response, and of the request that wrote its value.
 const CAUSE: f64 = 20.0;
-/// The relevance of the latest row of a kind that occurs once. An election is rare, and may be long past.
-const RARITY: f64 = 1.5;
-/// The factors by which a selected row lowers the relevance of those that differ only in numbers, and of equal ones.
-const SIMILAR: f64 = 0.75;
-const EQUAL: f64 = 0.3;
-/// The same factor for the rows of other nodes, unless those are principals.
-const ELSEWHERE: f64 = 0.8;
 
 #[derive(Default)]
 struct ProtocolRow {
@@ -402,17 +392,6 @@ impl Drawing {
     }
 }
 
-/// Returns a function that weighs the lines of libraries by their levels, in the order of the run.
-fn library_line_weights() -> impl FnMut(&str) -> f64 {
-    let mut has_panicked = false;
-    move |line| match line.split(' ').next() {
-        Some("TRACE" | "DEBUG") => 0.5,
-        // The first is the likely cause of the failure, however long ago. Later ones may only repeat it.
-        Some(CAUGHT_PANIC_LEVEL) if !std::mem::replace(&mut has_panicked, true) => NAMED,
-        _ => 1.5,
-    }
-}
-
 pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
     // This crate is built without optimisation, and then `split` takes most of the time of a report.
     let (bytes, mut at) = (text.as_bytes(), 0);
@@ -434,72 +413,4 @@ pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
 
 fn has_digit(word: &str) -> bool {
     word.as_bytes().iter().any(u8::is_ascii_digit)
-}
-
-fn relevance(rows: &[ProtocolRow], what: &str) -> Vec<f64> {
-    let named = words(what).collect::<BTreeSet<_>>();
-    let slot = slots(what).map(|(first, _)| first);
-    let mut mentions = BTreeMap::<&str, BTreeSet<usize>>::new();
-    for (index, row) in rows.iter().enumerate() {
-        // A word without a digit is prose, and a single digit occurs by chance.
-        let shared =
-            words(&row.text).filter(|word| word.len() > 1 && has_digit(word) && named.contains(word));
-        let has_slot =
-            row.slots.zip(slot).is_some_and(|((first, last), slot)| (first..=last).contains(&slot));
-        for word in shared.chain(has_slot.then_some("slot")) {
-            mentions.entry(word).or_default().insert(index);
-        }
-    }
-    let latest_faults = (0..rows.len()).rev().filter(|index| rows[*index].is_fault);
-    let of_principals = latest_faults.clone().filter(|index| rows[*index].is_principal);
-    let faults = Vec::from_iter(of_principals.take(FAULTS / 2).chain(latest_faults).take(FAULTS));
-    let mut scores = Vec::from_iter((0..rows.len()).map(|index| {
-        let nearness = |anchor: usize| 1.0 / (1.0 + anchor.abs_diff(index) as f64 / HALF_DISTANCE);
-        faults.iter().map(|fault| 0.6 * nearness(*fault)).fold(nearness(rows.len()), f64::max)
-    }));
-    for indices in mentions.values() {
-        indices.iter().for_each(|index| scores[*index] += MENTION / (indices.len() as f64).sqrt());
-    }
-    let mut kinds = BTreeMap::<&str, Vec<usize>>::new();
-    for (index, row) in rows.iter().enumerate() {
-        kinds.entry(&row.shape).or_default().push(index);
-    }
-    for alike in kinds.values() {
-        let rarity = RARITY / (alike.len() as f64).sqrt();
-        let latest = alike.iter().rev();
-        let of_principal = latest.clone().find(|index| rows[**index].is_principal);
-        for index in latest.take(2).chain(of_principal) {
-            // Much happens only once because it belongs to the start.
-            scores[*index] += rarity * (*index as f64 / rows.len() as f64).sqrt();
-        }
-    }
-    scores
-}
-
-fn select(rows: &[ProtocolRow], scores: Vec<f64>, most: usize) -> BTreeSet<usize> {
-    let mut candidates = Vec::from_iter(scores.into_iter().zip(0..rows.len()));
-    candidates.retain(|(_, index)| !rows[*index].is_repeated);
-    candidates.shared_sort_by(|one, other| other.0.total_cmp(&one.0));
-    // Each selection passes over all candidates, and a long run has tens of thousands.
-    candidates.truncate(50 * most);
-
-    let mut selected = BTreeSet::new();
-    while selected.len() < most
-        && let Some(best) =
-            (0..candidates.len()).max_by(|one, other| candidates[*one].0.total_cmp(&candidates[*other].0))
-    {
-        let (_, best): (_, usize) = candidates.swap_remove(best);
-        selected.insert(best);
-        for (score, index) in &mut candidates {
-            let row = &rows[*index];
-            *score *= match row.who == rows[best].who {
-                _ if row.shape != rows[best].shape => 1.0,
-                true if row.text == rows[best].text && !row.is_fault => EQUAL,
-                true => SIMILAR,
-                false if row.is_principal => 1.0,
-                false => ELSEWHERE,
-            };
-        }
-    }
-    selected
 }

@@ -2,7 +2,7 @@
 
 use super::connection::{self, ConnectFailure, NodeConnection, SurveyReply};
 use super::identity::{ExpectedCluster, identify};
-use super::socket::ClientRuntime;
+use super::socket::{CallEvent, ClientRuntime};
 use super::{CallError, ClientCore};
 use crate::retry::AttemptFailure::{self, InDoubt, NotExecuted};
 use crate::retry::RequestAttempts;
@@ -216,7 +216,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
             match failure {
                 ConnectFailure::Unreachable(why) => FailedAttempt::transient(NotExecuted(None), why),
                 ConnectFailure::Rejected(why) => {
-                    core.dialer.runtime.count("strangers refused");
+                    core.dialer.runtime.note(CallEvent::StrangerRefused);
                     FailedAttempt::permanent(NotExecuted(None), why)
                 }
             }
@@ -243,6 +243,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
             return Err(FailedAttempt::transient(NotExecuted(None), "it is no member".to_owned()));
         }
         self.has_sent = true;
+        core.dialer.runtime.note(CallEvent::Attempt(node));
         connection.send(&self.request, deadline).await.map_err(FailedAttempt::broken)?;
         let response = loop {
             let is_polling = !self.overdue.is_empty() || self.now() >= deadline;
@@ -267,6 +268,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
             }
             return Err(FailedAttempt::broken(io::ErrorKind::TimedOut.into()));
         };
+        let sequence = connection.sequence;
         core.routes().keep_idle(connection);
         let failure = match S::disposition(&response) {
             Disposition::Completed => {
@@ -274,7 +276,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
                 return Ok(response);
             }
             Disposition::Redirect(named) => {
-                core.dialer.runtime.count("redirects");
+                core.dialer.runtime.note(CallEvent::Redirect(sequence));
                 if let Some(named) = named.filter(|named| core.routes().known().contains(*named)) {
                     self.named = self.named.with(named);
                 }
@@ -317,6 +319,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
                     (InDoubt, "its response cannot be decoded: build both programs with the same types")
                 }
             };
+            self.core.dialer.runtime.note(CallEvent::Undecodable(connection.node, &bytes));
             return Err(FailedAttempt::permanent(failure, why));
         }
     }
@@ -327,7 +330,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
             match self.receive(&mut connection, self.now() + POLL_INTERVAL).await {
                 Ok(None) => self.overdue.push(connection),
                 Ok(Some(response)) if S::disposition(&response) == Disposition::Completed => {
-                    self.core.dialer.runtime.count("overdue responses");
+                    self.core.dialer.runtime.note(CallEvent::OverdueResponse);
                     self.core.routes().next = connection.node;
                     return Some(response);
                 }

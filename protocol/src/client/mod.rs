@@ -34,7 +34,10 @@ pub(crate) use {
     status::ask_for_status,
 };
 #[cfg(feature = "sim")]
-pub(crate) use {connection::SurveyQuery, socket::ClientSocket};
+pub(crate) use {
+    connection::SurveyQuery,
+    socket::{CallEvent, ClientSocket},
+};
 
 use crate::retry::ATTEMPT_TIMEOUT;
 use call::RetryingCall;

@@ -1,8 +1,20 @@
 //! The clock and the I/O of a client. All else is written once, as async code over these traits.
 
 use super::connection::SurveyQuery;
-use seedfast_boundary::{Duration, Instant};
+use seedfast_boundary::{Duration, Instant, NodeId};
 use std::io::{self, ErrorKind};
+
+/// Something that happens within a call, and that its result does not show.
+#[cfg_attr(not(feature = "sim"), expect(dead_code, reason = "only a simulation reads the fields"))]
+pub(crate) enum CallEvent<'a> {
+    /// The request is sent to this node.
+    Attempt(NodeId),
+    /// The attempt with this sequence number was not executed.
+    Redirect(u64),
+    OverdueResponse,
+    StrangerRefused,
+    Undecodable(NodeId, &'a [u8]),
+}
 
 /// What a client runs on: threads, Tokio, or the simulated world.
 pub(crate) trait ClientRuntime: Clone + 'static {
@@ -23,8 +35,8 @@ pub(crate) trait ClientRuntime: Clone + 'static {
         last + 1
     }
 
-    /// Counts an event for the report of a campaign.
-    fn count(&self, _event: &'static str) {}
+    /// Reports an event to the judges of a simulation.
+    fn note(&self, _event: CallEvent<'_>) {}
 
     /// Returns the time until `deadline` as a timeout for a socket, which must not be zero.
     fn time_left(&self, deadline: Instant) -> io::Result<Duration> {

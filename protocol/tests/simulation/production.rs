@@ -92,6 +92,8 @@ fn the_second_edition_runs_the_real_client_in_the_full_stack() {
     assert!(violations(&counter(Bug::Amnesia).edition(Edition::Second), 50).next().is_some());
     let stalled = counter(Bug::Stall).edition(Edition::Second);
     assert!(violations(&stalled, 50).any(|found| found.what.contains("node 0 at n0:8300: timed out")));
+    let mistyped = counter(Bug::WrongType).edition(Edition::Second);
+    assert!(violation_of(&mistyped, "response").contains("use `cx.respond`"));
 }
 
 #[test]

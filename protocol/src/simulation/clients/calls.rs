@@ -13,6 +13,7 @@ impl<S: TypedService> ProtocolClients<S> {
         let setup = CallSetup {
             servers: self.servers.and_not(self.log.cut_off).with(first),
             first,
+            members: self.servers,
             timeout: Duration::from_nanos(self.timeout),
             attempt_timeout: Duration::from_nanos(self.draw_attempt_timeout(id)),
             is_healed: self.log.is_healed,
@@ -31,10 +32,14 @@ impl<S: TypedService> ProtocolClients<S> {
     ) -> ClientVerdict {
         let (application, result) = &mut self.applications[id];
         let result = result.take().expect("during a call, only its end fires the timer");
+        if let Some(failure) = application.take_failure() {
+            return Err(failure.into());
+        }
         let (node, last_attempt) = application.end_call(&result, &mut self.evidence);
         self.log.retried_for = last_attempt.saturating_sub(current.began);
         let issued = &mut self.issued[current.index];
         issued.sequences = application.take_sequences();
+        issued.server = application.take_last_node().unwrap_or(issued.server);
         // If the request has an effect all the same, the judges see that.
         if let Err(CallError::NotExecuted(_) | CallError::Forbidden(_)) = result {
             issued.sequences.clear();

@@ -6,6 +6,7 @@ use super::sockets::{CallRecord, WorldRuntime};
 use crate::client::{CallError, ClientCore};
 use crate::retry::ATTEMPT_TIMEOUT;
 use seedfast_boundary::{Duration, NodeId, PeerSet};
+use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
 use seedfast_typed::__private::TypeShapes;
@@ -35,6 +36,8 @@ pub(crate) struct CallSetup {
     /// The servers that are not permanently cut off, and the one of them at which the call should begin.
     pub(crate) servers: PeerSet,
     pub(crate) first: NodeId,
+    /// All servers that are members.
+    pub(crate) members: PeerSet,
     pub(crate) timeout: Duration,
     pub(crate) attempt_timeout: Duration,
     pub(crate) is_healed: bool,
@@ -74,8 +77,9 @@ impl SimulatedApplication {
         }
         let usable = core.servers().and(setup.servers);
         let first = if usable.contains(setup.first) { Some(setup.first) } else { usable.iter().next() };
-        // After the faults, the client itself has to leave a node that is permanently down.
-        if !(setup.is_healed && self.has_last_call_failed) {
+        // After the faults, the client itself has to leave a node that is permanently down. A removed one may still
+        // respond, but with a state that stays behind.
+        if !(setup.is_healed && self.has_last_call_failed && setup.members.contains(core.node())) {
             core.begin_at(first.expect("the client has one of the servers"));
         }
         self.record.has_strangers.set(self.knows_cluster && !setup.is_healed);
@@ -90,6 +94,16 @@ impl SimulatedApplication {
     /// Returns the sequence numbers of the present call, once.
     pub(crate) fn take_sequences(&self) -> Vec<u64> {
         self.record.sequences.take()
+    }
+
+    /// Returns the node to which the present call has last sent its request, once.
+    pub(crate) fn take_last_node(&self) -> Option<NodeId> {
+        self.record.last_node.take()
+    }
+
+    /// Returns the mistake of a node that the present call has met, once.
+    pub(crate) fn take_failure(&self) -> Option<FailureRecord> {
+        self.record.failure.take()
     }
 
     /// Counts a call that has ended. Returns the node at which the next one begins, and the time of the last attempt.

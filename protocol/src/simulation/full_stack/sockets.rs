@@ -1,11 +1,13 @@
 //! The clock and the connections of the real client in the simulated world.
 
 use super::{CLIENT_PORT, STRANGER_PORT};
-use crate::client::{ClientRuntime, ClientSocket, SurveyQuery};
-use seedfast_boundary::{Duration, Instant};
+use crate::client::{CallEvent, ClientRuntime, ClientSocket, SurveyQuery};
+use crate::simulation::clients::undecodable_response;
+use seedfast_boundary::{Duration, Instant, NodeId};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Error, Runtime, Stream};
 use seedfast_runtime_sim::{SimRuntime, SimStream};
+use seedfast_sim::__private::FailureRecord;
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -21,9 +23,12 @@ const SEQUENCE_STEP: u64 = 256;
 #[derive(Default)]
 pub(super) struct CallRecord {
     pub(super) last_sequence: Cell<u64>,
-    /// The sequence numbers of the present call, and when it sent the last one.
+    /// The sequence numbers of the present call that may have been executed, and when and where it sent the last one.
     pub(super) sequences: RefCell<Vec<u64>>,
     pub(super) last_sent: Cell<Instant>,
+    pub(super) last_node: Cell<Option<NodeId>>,
+    pub(super) failure: Cell<Option<FailureRecord>>,
+    /// What the report counts.
     pub(super) events: RefCell<Vec<&'static str>>,
     pub(super) has_strangers: Cell<bool>,
 }
@@ -80,8 +85,20 @@ impl ClientRuntime for WorldRuntime {
         sequence
     }
 
-    fn count(&self, event: &'static str) {
-        self.record.events.borrow_mut().push(event);
+    fn note(&self, event: CallEvent<'_>) {
+        let count = |label| self.record.events.borrow_mut().push(label);
+        match event {
+            CallEvent::Attempt(node) => self.record.last_node.set(Some(node)),
+            CallEvent::Redirect(sequence) => {
+                self.record.sequences.borrow_mut().retain(|own| *own != sequence);
+                count("redirects");
+            }
+            CallEvent::OverdueResponse => count("overdue responses"),
+            CallEvent::StrangerRefused => count("strangers refused"),
+            CallEvent::Undecodable(node, bytes) => {
+                self.record.failure.set(Some(undecodable_response(node, bytes)))
+            }
+        }
     }
 }
 
