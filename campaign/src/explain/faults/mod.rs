@@ -368,7 +368,7 @@ mod tests {
     fn a_crash_that_never_finds_its_write_has_not_struck() {
         let fault = Fault::Crash {
             target: Target::Node(1),
-            loss: Loss::Power,
+            loss: seedfast_sim::Loss::Power,
             cut: Cut::AfterWrite,
             restart_after: Some(2_000_000),
         };
