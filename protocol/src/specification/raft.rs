@@ -13,7 +13,7 @@ pub use steps::RaftStep;
 
 use super::{BrokenRule, RuleChecker, Specification};
 use seedfast_boundary::{NodeId, PeerSet};
-use state::{BegunRead, LeaderTerm, LogPosition, LogTree, RaftNodeView, VoterSet};
+use state::{BegunRead, LeaderTerm, LogPosition, LogTree, RaftNodeView, VoterSet, of_node};
 use std::collections::BTreeMap;
 
 type RuleResult = Result<(), BrokenRule>;
@@ -24,7 +24,8 @@ pub struct RaftSpecification {
     /// The number of steps so far, which orders reads and their confirmations.
     now: u64,
     tree: LogTree,
-    nodes: BTreeMap<NodeId, RaftNodeView>,
+    /// By their ids.
+    nodes: Vec<RaftNodeView>,
     /// By term and voter: the candidate, and what the voter had acknowledged. A lost disk does not take a vote back.
     votes: BTreeMap<(u64, NodeId), (NodeId, LogPosition)>,
     first_voters: Option<VoterSet>,
@@ -93,7 +94,7 @@ impl Specification for RaftSpecification {
     }
 
     fn lose_data(&mut self, node: NodeId) {
-        self.nodes.remove(&node);
+        *of_node(&mut self.nodes, node) = RaftNodeView::default();
     }
 }
 
@@ -104,17 +105,17 @@ impl RaftSpecification {
     }
 
     fn own(&self, rules: &RuleChecker<'_>) -> &RaftNodeView {
-        &self.nodes[&rules.node()]
+        &self.nodes[usize::from(rules.node().0)]
     }
 
     fn own_mut(&mut self, rules: &RuleChecker<'_>) -> &mut RaftNodeView {
-        self.nodes.entry(rules.node()).or_default()
+        of_node(&mut self.nodes, rules.node())
     }
 
     /// Returns the last term that this incarnation has led.
     fn own_term(&self, rules: &RuleChecker<'_>) -> Option<(u64, &LeaderTerm)> {
         let term = *self.own(rules).led.last()?;
-        Some((term, self.tree.terms.get(&term)?))
+        Some((term, self.tree.get(term)?))
     }
 
     /// Figure 2: a node rejects what belongs to an earlier term, and a leader steps down.
@@ -152,18 +153,18 @@ impl RaftSpecification {
         })?;
         for &led in &former.led {
             let is_lost = led > term.max(last.term);
-            let has_followers = self.tree.terms.get(&led).is_some_and(LeaderTerm::has_followers);
+            let has_followers = self.tree.get(led).is_some_and(LeaderTerm::has_followers);
             rules.require("recovers its term and vote", !(is_lost && has_followers), || {
                 format!("other nodes have followed it in term {led}")
             })?;
             // An only voter wins and commits before anything is durable. What it loses unseen has never happened.
             self.tree.revoke_local_commit(led, last);
             if is_lost {
-                self.tree.terms.remove(&led);
+                self.tree.remove(led);
             }
         }
-        if self.tree.terms.is_empty() && last.index > 0 {
-            self.tree.terms.insert(last.term, LeaderTerm::founding(last));
+        if self.tree.latest().is_none() && last.index > 0 {
+            self.tree.insert(last.term, LeaderTerm::founding(last));
         }
         rules.require("logs match", self.tree.exists(last), || format!("no leader has appended {last}"))?;
         let acknowledged = former.acknowledged;
@@ -195,7 +196,7 @@ impl RaftSpecification {
 
     /// No other node counts the vote of a candidate that has lost, so some variants take it back.
     fn is_unused_own_vote(&self, term: u64, node: NodeId) -> bool {
-        let has_won = self.tree.terms.get(&term).is_some_and(|state| state.leader == Some(node));
+        let has_won = self.tree.get(term).is_some_and(|state| state.leader == Some(node));
         !has_won && self.votes.get(&(term, node)).is_some_and(|(candidate, _)| *candidate == node)
     }
 
@@ -221,7 +222,7 @@ impl RaftSpecification {
         }
         self.require_current(term, rules)?;
         self.own_mut(rules).led.push(term);
-        if let Some(former) = self.tree.terms.get(&term) {
+        if let Some(former) = self.tree.get(term) {
             // A restarted leader may resume its term if it still has all its entries.
             let resumes = former.leader == Some(node) && former.last == log;
             return rules.require("one leader in a term", resumes, || match former.leader {
@@ -242,10 +243,10 @@ impl RaftSpecification {
         rules.require("leader has all commits", self.tree.contains(log, committed), || {
             format!("its log ends at {log}, and lacks the committed {committed}")
         })?;
-        for other in self.nodes.values_mut().filter(|other| other.term <= term) {
+        for other in self.nodes.iter_mut().filter(|other| other.term <= term) {
             other.acknowledged = self.tree.common(other.acknowledged, log);
         }
-        self.tree.terms.insert(term, won);
+        self.tree.insert(term, won);
         Ok(())
     }
 
@@ -256,7 +257,7 @@ impl RaftSpecification {
         for (offset, &term) in (0..).zip(terms) {
             let entry = LogPosition { term, index: first.saturating_add(offset) };
             // The adapter of a library may notice an election only after the first entry.
-            if !self.tree.terms.contains_key(&term) {
+            if self.tree.get(term).is_none() {
                 let (won, votes) = self.candidacy(term, last, rules);
                 if won.has_quorum(votes) {
                     self.lead(term, last, rules)?;
@@ -274,7 +275,7 @@ impl RaftSpecification {
             rules.require("logs match", previous == last, || {
                 format!("it puts {entry} after {last}, and its leader has put it after {previous}")
             })?;
-            if let Some(state) = self.tree.terms.get_mut(&term) {
+            if let Some(state) = self.tree.get_mut(term) {
                 state.note_copy(node);
             }
             last = entry;
@@ -296,7 +297,7 @@ impl RaftSpecification {
     /// Leader Append-Only of figure 3. A follower deletes only entries that conflict with those of a later leader (figure 2).
     fn replace_log(&mut self, last: LogPosition, rules: &mut RuleChecker<'_>) -> RuleResult {
         let own = self.own(rules);
-        if own.led.last().is_some_and(|led| self.tree.terms.keys().next_back() == Some(led)) {
+        if own.led.last().is_some_and(|led| self.tree.latest() == Some(*led)) {
             rules.require("leader only appends", self.tree.contains(last, own.last), || {
                 format!("it is the latest leader, and discards {}", own.last)
             })?;
@@ -314,7 +315,7 @@ impl RaftSpecification {
     /// Notes a response that accepts the leader of `term`, and has its entries up to `index`.
     fn follow(&mut self, term: u64, index: u64, rules: &mut RuleChecker<'_>) -> RuleResult {
         self.require_current(term, rules)?;
-        if let Some(state) = self.tree.terms.get_mut(&term) {
+        if let Some(state) = self.tree.get_mut(term) {
             state.note_response(rules.node(), index, self.now);
         }
         Ok(())
@@ -323,7 +324,7 @@ impl RaftSpecification {
     /// Section 5.3: a successful response means that the logs are equal up to its index.
     fn acknowledge(&mut self, term: u64, index: u64, rules: &mut RuleChecker<'_>) -> RuleResult {
         self.follow(term, index, rules)?;
-        let leader_log = self.tree.terms.get(&term).map(|state| state.last).unwrap_or_default();
+        let leader_log = self.tree.get(term).map(|state| state.last).unwrap_or_default();
         rules.require("has the entries that it names", index <= leader_log.index, || {
             format!("the log of that term's leader ends at {leader_log}")
         })?;

@@ -3,7 +3,6 @@
 use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
-use std::ops::Bound::{Excluded, Unbounded};
 
 /// An entry, and thus the log that ends with it. The greater of two is more up to date. The default is the empty log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +15,15 @@ impl Display for LogPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "entry {} of term {}", self.index, self.term)
     }
+}
+
+/// Returns the place of a node in a list that grows as needed. Every step looks up several, for which a map is too slow.
+pub(super) fn of_node<T: Default>(list: &mut Vec<T>, node: NodeId) -> &mut T {
+    let place = usize::from(node.0);
+    if list.len() <= place {
+        list.resize_with(place + 1, T::default);
+    }
+    &mut list[place]
 }
 
 /// What a node has reported since it last lost its disk.
@@ -103,7 +111,7 @@ pub(super) struct LeaderTerm {
     /// All voters in the leader's log, oldest first.
     configurations: Vec<VoterSet>,
     /// For each node, the highest index that it has acknowledged, and the number of its latest response.
-    responses: BTreeMap<NodeId, (u64, u64)>,
+    responses: Vec<(u64, u64)>,
     /// The nodes that have appended an entry of this term, or responded in it.
     participants: PeerSet,
 }
@@ -156,7 +164,7 @@ impl LeaderTerm {
 
     pub(super) fn note_response(&mut self, node: NodeId, index: u64, now: u64) {
         self.note_copy(node);
-        let response = self.responses.entry(node).or_default();
+        let response = of_node(&mut self.responses, node);
         *response = (response.0.max(index), now);
     }
 
@@ -166,29 +174,69 @@ impl LeaderTerm {
 
     /// Returns the nodes that have acknowledged an index.
     pub(super) fn copies(&self, index: u64) -> PeerSet {
-        self.responses.iter().filter(|(_, response)| response.0 >= index).map(|(node, _)| *node).collect()
+        self.responders(|acknowledged, _| acknowledged >= index)
     }
 
     pub(super) fn followers_since(&self, step: u64) -> PeerSet {
-        self.responses.iter().filter(|(_, response)| response.1 > step).map(|(node, _)| *node).collect()
+        self.responders(|_, latest| latest > step)
+    }
+
+    fn responders(&self, counts: impl Fn(u64, u64) -> bool) -> PeerSet {
+        let responses = (0..=u8::MAX).map(NodeId).zip(&self.responses);
+        responses.filter(|(_, response)| counts(response.0, response.1)).map(|(node, _)| node).collect()
     }
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogTree {
-    pub(super) terms: BTreeMap<u64, LeaderTerm>,
+    /// In the order of their numbers.
+    terms: Vec<(u64, LeaderTerm)>,
 }
 
 impl LogTree {
+    /// Returns the place of a term, or else where it belongs. Most steps concern the latest.
+    fn place(&self, term: u64) -> Result<usize, usize> {
+        if self.latest() == Some(term) {
+            return Ok(self.terms.len() - 1);
+        }
+        self.terms.binary_search_by_key(&term, |(number, _)| *number)
+    }
+
+    pub(super) fn latest(&self) -> Option<u64> {
+        self.terms.last().map(|(term, _)| *term)
+    }
+
+    pub(super) fn get(&self, term: u64) -> Option<&LeaderTerm> {
+        self.place(term).ok().map(|place| &self.terms[place].1)
+    }
+
+    pub(super) fn get_mut(&mut self, term: u64) -> Option<&mut LeaderTerm> {
+        self.place(term).ok().map(|place| &mut self.terms[place].1)
+    }
+
+    fn led(&mut self, term: u64) -> &mut LeaderTerm {
+        self.get_mut(term).expect("the term has a leader")
+    }
+
+    /// Adds a term that has had no leader.
+    pub(super) fn insert(&mut self, term: u64, state: LeaderTerm) {
+        let (Ok(place) | Err(place)) = self.place(term);
+        self.terms.insert(place, (term, state));
+    }
+
+    pub(super) fn remove(&mut self, term: u64) {
+        self.terms.retain(|(number, _)| *number != term);
+    }
+
     /// Returns the log on which a term has begun. Its term is lower, even if a rule is turned off, so every walk ends.
     fn inherited(&self, term: u64) -> LogPosition {
-        self.terms.get(&term).map(|state| state.inherited).filter(|log| log.term < term).unwrap_or_default()
+        self.get(term).map(|state| state.inherited).filter(|log| log.term < term).unwrap_or_default()
     }
 
     pub(super) fn exists(&self, entry: LogPosition) -> bool {
         let is_in =
             |state: &LeaderTerm| state.inherited.index < entry.index && entry.index <= state.last.index;
-        entry == LogPosition::default() || self.terms.get(&entry.term).is_some_and(is_in)
+        entry == LogPosition::default() || self.get(entry.term).is_some_and(is_in)
     }
 
     /// Returns the entry of a log at `index`.
@@ -217,15 +265,17 @@ impl LogTree {
     }
 
     pub(super) fn after(&self, term: u64) -> impl Iterator<Item = (u64, &LeaderTerm)> {
-        self.terms.range((Excluded(term), Unbounded)).map(|(term, state)| (*term, state))
+        let first = self.place(term).map_or_else(|place| place, |place| place + 1);
+        self.terms[first..].iter().map(|(term, state)| (*term, state))
     }
 
     pub(super) fn committed(&self) -> LogPosition {
-        last_commit(self.terms.values())
+        last_commit(&self.terms)
     }
 
     pub(super) fn committed_before(&self, term: u64) -> LogPosition {
-        last_commit(self.terms.range(..term).map(|(_, state)| state))
+        let (Ok(end) | Err(end)) = self.place(term);
+        last_commit(&self.terms[..end])
     }
 
     /// Returns the term of a leader that is elected with this log.
@@ -236,7 +286,7 @@ impl LogTree {
         first_voters: VoterSet,
         elected: Instant,
     ) -> LeaderTerm {
-        let former = self.terms.get(&log.term).into_iter().flat_map(|state| &state.configurations);
+        let former = self.get(log.term).into_iter().flat_map(|state| &state.configurations);
         let changes = former.copied().filter(|voters| (1..=log.index).contains(&voters.index));
         let configurations = std::iter::once(first_voters).chain(changes).collect();
         LeaderTerm {
@@ -250,15 +300,15 @@ impl LogTree {
     }
 
     pub(super) fn extend(&mut self, entry: LogPosition) {
-        self.terms.entry(entry.term).or_default().last = entry;
+        self.led(entry.term).last = entry;
     }
 
     pub(super) fn change_voters(&mut self, term: u64, voters: VoterSet) {
-        self.terms.entry(term).or_default().configurations.push(voters);
+        self.led(term).configurations.push(voters);
     }
 
     pub(super) fn commit(&mut self, term: u64, entry: LogPosition) {
-        let state = self.terms.entry(term).or_default();
+        let state = self.led(term);
         let copies = state.copies(entry.index);
         state.committed = entry;
         let is_durable = state.recent_voters().any(|voters| voters.is_quorum(copies));
@@ -267,13 +317,13 @@ impl LogTree {
 
     /// Takes back what an only voter has committed in `term`, and lacks after a restart.
     pub(super) fn revoke_local_commit(&mut self, term: u64, recovered: LogPosition) {
-        if let Some(state) = self.terms.get(&term).filter(|state| state.is_commit_local) {
+        if let Some(state) = self.get(term).filter(|state| state.is_commit_local) {
             let kept = self.common(state.committed, recovered);
-            self.terms.entry(term).or_default().committed = kept;
+            self.led(term).committed = kept;
         }
     }
 }
 
-fn last_commit<'a>(terms: impl DoubleEndedIterator<Item = &'a LeaderTerm>) -> LogPosition {
-    terms.map(|state| state.committed).rfind(|entry| entry.index > 0).unwrap_or_default()
+fn last_commit(terms: &[(u64, LeaderTerm)]) -> LogPosition {
+    terms.iter().map(|(_, state)| state.committed).rfind(|entry| entry.index > 0).unwrap_or_default()
 }
