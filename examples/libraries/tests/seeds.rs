@@ -55,3 +55,9 @@ fn raft_consensus_breaks() {
     check(program, "raft-consensus", "713..714", &["applies Get(33) at index 582"]);
     check(program, "raft-consensus", "723..724", &["stalled", "InconsistentLog"]);
 }
+
+#[test]
+fn raft_consensus_breaks_two_rules_of_raft() {
+    let rules = ["commits by an entry of its term", "has the entries that it names"];
+    check(env!("CARGO_BIN_EXE_raft-consensus"), "steps", "0..40", &rules);
+}

@@ -3,12 +3,21 @@
 use crate::RaftDefect::{self, *};
 use crate::RaftProcess;
 use crate::node::requests::RaftRequest;
-use crate::simulation::{careful, judged, set_voters};
+use crate::simulation::{careful, judged, set_voters, specified};
 use seedfast::prelude::*;
 use seedfast::simulation::world::{Disk, Fault, Target, Timed, Turns};
 use std::time::Duration;
 
 const MILLISECOND: u64 = 1_000_000;
+
+/// The defects that break a rule of Raft, with the names of their scenarios that have the specification.
+const UNSAFE_DEFECTS: [(RaftDefect, &str); 5] = [
+    (BatchAppend, "batch-append-steps"),
+    (RequestSnapshot, "request-snapshot-steps"),
+    (LostCommit, "lost-commit-steps"),
+    (TermTwice, "term-twice-steps"),
+    (StaleRead, "stale-read-steps"),
+];
 
 /// Returns `careful`, with the scenarios of the defects beside it.
 pub fn all_scenarios() -> Protocol<RaftProcess> {
@@ -24,7 +33,10 @@ pub fn all_scenarios() -> Protocol<RaftProcess> {
         SlowEntries,
         EmptyChange,
     ];
-    defects.into_iter().map(exposing).fold(careful(), Protocol::also)
+    let with_steps = UNSAFE_DEFECTS.map(|(defect, name)| {
+        specified(exposing(defect)).named(name, "the same defect, under the specification of Raft")
+    });
+    defects.into_iter().map(exposing).chain(with_steps).fold(careful(), Protocol::also)
 }
 
 /// Returns the scenario of a defect.

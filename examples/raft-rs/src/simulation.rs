@@ -2,16 +2,25 @@
 
 use crate::node::requests::{RaftRequest, RaftResponse};
 use crate::{RaftDefect, RaftProcess};
+use seedfast::RaftSpecification;
 use seedfast::prelude::*;
 
 /// Returns the scenario `careful`, which has all workarounds.
 pub fn careful() -> Protocol<RaftProcess> {
-    judged(None)
+    specified(judged(None))
         .named("careful", "all workarounds, under all faults and changes of the voters")
         .sizes(1..=5)
         .operator(Operator::member_sets(set_voters).action("hand over", RaftRequest::HandOver))
         .tolerates(NodeLimit::Minority, &[LastingFault::Down])
         .safe_with_any_timing()
+}
+
+/// Adds the rules of Raft. In raft-rs a change of members counts only once it is applied, which needs two rules fewer.
+pub(crate) fn specified(protocol: Protocol<RaftProcess>) -> Protocol<RaftProcess> {
+    protocol
+        .specification(RaftSpecification::new())
+        .without_rule("counts the latest voters")
+        .without_rule("commits before it changes members")
 }
 
 pub(crate) fn set_voters(voters: PeerSet) -> RaftRequest {

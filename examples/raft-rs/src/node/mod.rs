@@ -2,6 +2,7 @@
 
 mod ready;
 pub(crate) mod requests;
+mod steps;
 
 use crate::RaftDefect;
 use crate::storage::{AppliedState, Protobuf, RaftChange, RaftStorage};
@@ -29,6 +30,7 @@ pub struct RaftProcess {
     /// The proposals, and the reads with their keys, by their context in raft-rs.
     proposals: BTreeMap<Vec<u8>, ReplyTo>,
     reads: BTreeMap<Vec<u8>, requests::IndexedRead>,
+    reported: steps::ReportedState,
 }
 
 /// The ids of raft-rs begin at 1.
@@ -73,6 +75,7 @@ impl RaftProcess {
             announced_term: 0,
             proposals: BTreeMap::new(),
             reads: BTreeMap::new(),
+            reported: steps::ReportedState::default(),
         }
     }
 
@@ -90,6 +93,7 @@ impl RaftProcess {
         }
         self.raw = raw_node(&self.config, storage);
         self.raw.set_batch_append(!self.avoids(RaftDefect::BatchAppend));
+        self.report_recovery(cx);
         cx.set_timer(TICK, TICK_INTERVAL);
     }
 
@@ -121,11 +125,12 @@ impl TypedProcess for RaftProcess {
         self.log.open(start, DeviceId(0), cx.out);
     }
 
-    fn receive(&mut self, _: NodeId, Protobuf(message): Self::Message, _: &mut Context<'_, Self>) {
+    fn receive(&mut self, _: NodeId, Protobuf(message): Self::Message, cx: &mut Context<'_, Self>) {
         let is_refused = message.msg_type == MessageType::MsgTimeoutNow && self.must_not_campaign();
         if self.log.is_ready() && !is_refused {
             // An error means that the message is dropped, which the network may do as well.
             _ = self.raw.step(message);
+            self.report_changes(cx);
         }
     }
 
@@ -137,6 +142,7 @@ impl TypedProcess for RaftProcess {
             // This leaves the joint configuration. If it is refused, the next tick repeats it.
             _ = self.raw.propose_conf_change(vec![], ConfChangeV2::default());
         }
+        self.report_changes(cx);
         cx.set_timer(TICK, TICK_INTERVAL);
     }
 

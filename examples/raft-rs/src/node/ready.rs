@@ -1,14 +1,15 @@
 //! Handles each `Ready`: writes it in the background, sends its messages and applies its committed entries.
 
 use super::requests::RaftResponse;
+use super::steps::announced_step;
 use super::{RaftProcess, node_id, node_set};
 use crate::RaftDefect::{LostCommit, RemovedLeaderPanics, RemovedLeaderStays, StaleRead, TermTwice};
 use crate::storage::{Protobuf, RaftChange};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType};
 use raft::{INVALID_ID, Ready, SnapshotStatus};
-use seedfast::decode;
 use seedfast::prelude::*;
+use seedfast::{RaftStep, decode};
 
 /// What remains to be reported of a `Ready` when the log is durable up to `record`.
 pub(super) struct PendingReady {
@@ -23,12 +24,14 @@ impl RaftProcess {
         while self.raw.has_ready() {
             let former_members = self.raw.store().applied.members;
             let mut ready = self.raw.ready();
+            self.reported.reads = 0;
             if let Some(soft) = ready.ss() {
                 cx.log(format_args!("is {:?} in term {}", soft.raft_state, self.raw.raft.term));
                 self.abandon_requests(cx);
             }
             self.persist(&ready, cx)?;
             let number = ready.number();
+            let own_copy = ready.entries().last().filter(|_| self.is_leader()).map(|entry| entry.index);
             let early = ready.take_messages();
             let late = ready.take_persisted_messages();
             let committed = ready.take_committed_entries();
@@ -43,6 +46,10 @@ impl RaftProcess {
             }
             self.send(early, must_wait, cx);
             self.send(late, true, cx);
+            if let Some(index) = own_copy {
+                let term = self.raw.raft.term;
+                self.log.step_when_durable(|| RaftStep::Acknowledges { term, index }, cx);
+            }
             committed.iter().for_each(|entry| self.apply(entry, cx));
             self.serve_reads(reads, cx);
             let members = self.raw.store().applied.members.filter(|members| Some(*members) != former_members);
@@ -82,6 +89,11 @@ impl RaftProcess {
                 // The leader then probes the follower, and sends another snapshot if this one was lost.
                 self.raw.report_snapshot(message.to, SnapshotStatus::Finish);
             }
+            match announced_step(&message) {
+                Some(step) if must_wait => self.log.step_when_durable(|| step, cx),
+                Some(step) => cx.step(|| step),
+                None => {}
+            }
             if must_wait {
                 self.log.send_when_durable(to, &Protobuf(message), cx);
             } else {
@@ -103,6 +115,7 @@ impl RaftProcess {
         if log.applied < applied && applied <= log.persisted {
             self.raw.advance_apply_to(applied);
         }
+        self.report_changes(cx);
     }
 
     fn apply(&mut self, entry: &Entry, cx: &mut Context<'_, Self>) {

@@ -1,10 +1,12 @@
 //! The requests of clients and of the operator.
 
+use super::steps::read_id;
 use super::{RaftProcess, node_id, node_set, raft_id};
 use crate::RaftDefect;
 use raft::ReadState;
 use raft::eraftpb::ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeV2};
+use seedfast::RaftStep;
 use seedfast::boundary::BufferMut;
 use seedfast::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -65,7 +67,9 @@ impl TypedService for RaftProcess {
             RaftRequest::SetMembers { .. } if self.raw.raft.has_pending_conf() => false,
             RaftRequest::Get(key) => {
                 self.reads.insert(context.clone(), IndexedRead { key, reply, index: None });
-                return self.raw.read_index(context);
+                cx.step(|| RaftStep::BeginsRead { id: read_id(&context) });
+                self.raw.read_index(context);
+                return self.report_changes(cx);
             }
             RaftRequest::SetMembers { voters, learners }
                 if voters.is_empty() || !voters.and(learners).is_empty() =>
@@ -88,6 +92,7 @@ impl TypedService for RaftProcess {
             }
         };
         if is_proposed {
+            self.report_changes(cx);
             self.proposals.insert(context, reply);
         } else {
             cx.respond(reply, &try_again);

@@ -1,5 +1,6 @@
 //! raft-consensus, which has a synchronous storage trait, timers with values, and expects TCP.
 
+mod steps;
 mod storage;
 
 use adapters::{MapRequest, MapResponse, ReplicatedMap, registers, to_bytes};
@@ -7,8 +8,9 @@ use raft_consensus::handler::CollectHandler;
 use raft_consensus::message::{
     ClientRequest, ClientResponse, CommandResponse, ConsensusTimeout, PeerMessage,
 };
+use raft_consensus::state::ConsensusState;
 use raft_consensus::{ClientId, Consensus, ServerId, StateMachine, error::Error};
-use seedfast::{decode, prelude::*};
+use seedfast::{RaftSpecification, RaftStep, decode, prelude::*};
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use storage::{MemLogChange, TrackedMemLog, UnsavedChanges};
@@ -62,15 +64,26 @@ impl ConsensusNode {
         call: impl FnOnce(&mut Consensus<TrackedMemLog, MapMachine>, &mut CollectHandler) -> Result<(), Error>,
     ) {
         let mut output = CollectHandler::new();
-        if let Err(error) = call(self.raft.as_mut().expect("the log is read"), &mut output) {
+        let raft = self.raft.as_mut().expect("the log is read");
+        if let Err(error) = call(raft, &mut output) {
             cx.log(format_args!("gets the error {error:?}"));
         }
+        let is_leader = raft.get_state() == ConsensusState::Leader;
+        let changes = self.unsaved.take();
+        let election = output.peer_messages.values().flatten().find_map(steps::election);
+        for step in election.into_iter().chain(changes.iter().filter_map(steps::appended)) {
+            cx.step(|| step);
+        }
         for (index, request) in self.applied.iter().flat_map(Receiver::try_iter) {
+            cx.step(|| RaftStep::Commits { index });
             cx.log(format_args!("applies {request:?} at index {index}"));
         }
-        let changes = self.unsaved.take();
+        let own_copy = changes.last().filter(|_| is_leader).and_then(steps::own_copy);
         if !changes.is_empty() {
             self.log.append(changes).expect("the log has room");
+        }
+        if let Some(step) = own_copy {
+            self.log.step_when_durable(|| step, cx);
         }
         for timeout in output.clear_timeouts {
             self.timers.cancel(&timeout, cx);
@@ -80,8 +93,12 @@ impl ConsensusNode {
             self.timers.set(timeout, Duration::from_millis(millis), cx);
         }
         for (to, messages) in output.peer_messages {
+            let to = NodeId(to.0 as u8);
             for message in messages {
-                self.log.send_when_durable(NodeId(to.0 as u8), &message, cx);
+                if let Some(step) = steps::announced(cx.node, to, &message) {
+                    self.log.step_when_durable(|| step, cx);
+                }
+                self.log.send_when_durable(to, &message, cx);
             }
         }
         for (client, mut responses) in output.client_messages {
@@ -112,6 +129,7 @@ impl TypedProcess for ConsensusNode {
     fn input(&mut self, input: Input, cx: &mut Context<Self>) {
         let Some(event) = self.log.input(&input, cx.out).filter(|event| event.is_recovery) else { return };
         let storage = TrackedMemLog::recover(&event.records.concat(), self.unsaved.clone());
+        cx.step(|| steps::recovery(&storage).expect("the storage is in memory"));
         let peers = cx.nodes.without(cx.node).iter().map(server).collect();
         let (applied, receiver) = channel();
         self.applied = Some(receiver);
@@ -163,13 +181,16 @@ impl TypedService for ConsensusNode {
 }
 
 fn main() -> ExitCode {
-    Protocol::new("raft-consensus", 3, |_| ConsensusNode::default())
+    let plain = Protocol::new("raft-consensus", 3, |_| ConsensusNode::default())
         .ordered_links()
         .sizes([3, 5])
         .tolerates(NodeLimit::Minority, &[LastingFault::Down])
         .safe_with_any_timing()
         .clients(3, registers())
         .agree("one entry at an index", |line| line.after(" at index "))
-        .never("one leader in a term", |line| line.contains("AnotherLeader"))
-        .main()
+        .never("one leader in a term", |line| line.contains("AnotherLeader"));
+    // A candidate that has lost erases its vote, which no other node has counted.
+    let specified =
+        plain.clone().specification(RaftSpecification::new()).without_rule("keeps a vote for itself");
+    plain.also(specified.named("steps", "the same, under the specification of Raft")).main()
 }
