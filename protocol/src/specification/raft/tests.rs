@@ -66,7 +66,7 @@ impl SteppedRaft {
     fn step(&mut self, node: u8, step: RaftStep) -> RuleResult {
         let incarnation = &mut self.incarnations[usize::from(node)];
         *incarnation += u32::from(matches!(step, Recovers { .. }));
-        self.now = self.now + Duration::from_millis(1);
+        self.now += Duration::from_millis(1);
         let origin = StepOrigin {
             node: NodeId(node),
             at: self.now,
