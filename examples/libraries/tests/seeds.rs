@@ -1,57 +1,68 @@
-//! Seeds find the defects of `docs/simulating/found.md`, and the other libraries hold.
+//! The bundles that seeds gave still show the defects of `docs/simulating/found.md`, and the other libraries hold.
 
 use std::process::Command;
 
-/// Runs a campaign, and requires a report with each of the `expected` strings.
-fn check(program: &str, scenario: &str, seeds: &str, expected: &[&str]) {
-    let mut command = Command::new(program);
-    command.args(["run", scenario, "--seeds", seeds, "--keep-going", "--no-shrink", "--out", scenario]);
-    let output = command.current_dir(env!("CARGO_TARGET_TMPDIR")).output().unwrap();
+/// Runs a program, and requires its exit code and a report with each of the `expected` strings.
+fn check(program: &str, arguments: &[&str], code: i32, expected: &[&str]) {
+    let output =
+        Command::new(program).args(arguments).current_dir(env!("CARGO_TARGET_TMPDIR")).output().unwrap();
     let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    // Other codes mean bad usage, or a seed that did not replay.
-    assert!(matches!(output.status.code(), Some(0 | 1)), "{report}");
+    assert_eq!(output.status.code(), Some(code), "{report}");
     assert!(expected.iter().all(|part| report.contains(part)), "{expected:?} are not all in:\n{report}");
+}
+
+/// Replays the shrunk bundle of a defect. It has its own faults, so it does not depend on what seeds draw. Its
+/// `[verdict]` and `[events]` are removed, so no trace is compared.
+fn assert_breaks(program: &str, defect: u32, expected: &[&str]) {
+    let bundle = format!("{}/schedules/{defect}.repro", env!("CARGO_MANIFEST_DIR"));
+    check(program, &["replay", &bundle], 1, expected);
+}
+
+fn assert_holds(program: &str, scenario: &str) {
+    check(program, &["run", scenario, "--seeds", "0..10", "--out", scenario], 0, &["HELD"]);
 }
 
 #[test]
 fn noraft_breaks() {
     let program = env!("CARGO_BIN_EXE_noraft");
     // The node with the longest log has stored its own removal, and does not campaign.
-    let abstains = "n3: Follower, log ends at (75, 29), voters [{NodeId(0), NodeId(1), NodeId(2)}, {}]";
-    check(program, "members", "11..12", &["stalled for 10s without any fault", abstains]);
-    check(program, "batched", "30..31", &["self.contains(entries.prev_position)"]);
+    let abstains = "n3: Follower, log ends at (14, 12), voters [{NodeId(0), NodeId(2)}, {}]";
+    assert_breaks(program, 33, &["stalled for 10s without any fault", abstains]);
+    assert_breaks(program, 34, &["self.contains(entries.prev_position)"]);
 }
 
 #[test]
 fn viewstamped_replication_breaks() {
-    let expected = ["Out of bounds access", "stalled", "subtract with overflow"];
-    check(env!("CARGO_BIN_EXE_viewstamped"), "viewstamped", "0..18", &expected);
+    let program = env!("CARGO_BIN_EXE_viewstamped");
+    assert_breaks(program, 35, &["Out of bounds access"]);
+    assert_breaks(program, 36, &["stalled"]);
+    assert_breaks(program, 37, &["subtract with overflow"]);
 }
 
 #[test]
 fn two_of_three_crdts_diverge() {
     let program = env!("CARGO_BIN_EXE_documents");
-    check(program, "yrs", "770..771", &["equal documents in yrs"]);
-    check(program, "crdts-map", "13..14", &["equal documents in crdts-map"]);
-    check(program, "crdts-set", "0..10", &["HELD"]);
+    assert_breaks(program, 38, &["BROKEN  yrs", "equal documents"]);
+    assert_breaks(program, 39, &["BROKEN  crdts-map", "equal documents"]);
+    assert_holds(program, "crdts-set");
 }
 
 #[test]
 fn smoltcp_stalls_and_kcp_holds() {
     let program = env!("CARGO_BIN_EXE_transports");
-    check(program, "smoltcp", "5..6", &["everything arrives in smoltcp"]);
-    check(program, "kcp", "0..10", &["HELD"]);
+    assert_breaks(program, 40, &["everything arrives"]);
+    assert_holds(program, "kcp");
 }
 
 #[test]
 fn plumtree_holds() {
-    check(env!("CARGO_BIN_EXE_plumtree"), "plumtree", "0..10", &["HELD"]);
+    assert_holds(env!("CARGO_BIN_EXE_plumtree"), "plumtree");
 }
 
 #[test]
 fn raft_consensus_breaks() {
     let program = env!("CARGO_BIN_EXE_raft-consensus");
-    check(program, "raft-consensus", "354..355", &["applies Put(0, 2) at index 1"]);
-    check(program, "raft-consensus", "713..714", &["applies Get(33) at index 582"]);
-    check(program, "raft-consensus", "723..724", &["stalled", "InconsistentLog"]);
+    assert_breaks(program, 41, &["applies Put(0, 2) at index 1"]);
+    assert_breaks(program, 42, &["applies Get(16) at index 343"]);
+    assert_breaks(program, 43, &["stalled", "InconsistentLog"]);
 }
