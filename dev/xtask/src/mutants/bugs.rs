@@ -1,8 +1,8 @@
 //! `cargo xtask bugs`: checks that each mutant with an `expect` is detected in its scenario, by the expected invariant.
 
+use super::SEEDS;
 use super::list::{self, Mutant, PlantedBug};
 use super::search::{MutantSearch, RangeResults};
-use super::SEEDS;
 use crate::campaign::Flavour;
 use crate::{TaskResult, cannot, failed};
 use serde_json::json;
