@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
-const FEATURES: [(&str, bool); 4] = [
+const FEATURES: [(&str, bool); 5] = [
     ("craq", cfg!(feature = "craq")),
+    ("example-raft", cfg!(feature = "example-raft")),
     ("omnipaxos", cfg!(feature = "omnipaxos")),
     ("raft-rs", cfg!(feature = "raft-rs")),
     ("turmoil", cfg!(feature = "turmoil")),
@@ -30,9 +31,6 @@ pub fn build(commit: &str) -> Result<PathBuf, Error> {
         output(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&tree))?;
         fs::remove_file(archive)?;
     }
-    if !tree.join("protocol").exists() {
-        return Err(format!("{hash} has no `Protocol`: compare with 0.1.5 (fef672fd) or later").into());
-    }
     // Both builds share their third-party crates in one directory, so the binaries need different names.
     let binary = format!("deep-bugs-{hash}");
     for name in output(git().args(["ls-files", "--cached", "--others", "--exclude-standard"]))?.lines() {
@@ -48,16 +46,9 @@ pub fn build(commit: &str) -> Result<PathBuf, Error> {
     }
     let mut cargo = Command::new("cargo");
     cargo.current_dir(copy).args(["build", "--quiet", "--release", "--target-dir"]).arg(&target);
-    cargo.arg("--no-default-features");
-    for (feature, folder) in
-        [("assumptions", "harness/src/assumptions"), ("operator", "protocol/src/simulation/operator")]
-    {
-        if tree.join(folder).exists() {
-            cargo.args(["--features", feature]);
-        }
-    }
     cargo.args(FEATURES.iter().filter(|(_, is_on)| *is_on).flat_map(|(name, _)| ["--features", name]));
-    output(&mut cargo)?;
+    output(&mut cargo)
+        .map_err(|error| format!("{hash} cannot build this benchmark ({error}): choose a later commit"))?;
     Ok(target.join("release").join(binary))
 }
 

@@ -40,10 +40,8 @@ fn trial(subject: &BenchSubject, options: &Options) -> FlatTrial {
 
 pub fn report(subjects: &[BenchSubject], options: &Options) {
     let (mut found, mut late, mut unfound, mut undecided) = (0, 0, 0, 0);
-    println!("{:36} {:>9} {:>10} {:>10}", "subject", "seeds", "behaviours", "flat after");
-    for subject in
-        subjects.iter().filter(|subject| !subject.is_control() && !BASELINES.contains(&subject.family))
-    {
+    println!("{:42} {:>9} {:>10} {:>10}", "subject", "seeds", "behaviours", "flat after");
+    for subject in subjects.iter().filter(|subject| !subject.is_control() && subject.suite != BASELINES) {
         let FlatTrial { seeds, behaviours, has_failed, flat_after } = trial(subject, options);
         let (count, verdict) = match (has_failed, flat_after) {
             (true, None) => (&mut found, "found"),
@@ -53,7 +51,7 @@ pub fn report(subjects: &[BenchSubject], options: &Options) {
         };
         *count += 1;
         let flat_after = flat_after.map_or("-".to_owned(), |seeds| seeds.to_string());
-        println!("{:36} {seeds:>9} {behaviours:>10} {flat_after:>10}  {verdict}", subject.name());
+        println!("{:42} {seeds:>9} {behaviours:>10} {flat_after:>10}  {verdict}", subject.name());
     }
     println!(
         "\n{found} found before the curve was flat; {} missed, of which {late} appeared later; {undecided} need a larger --budget",

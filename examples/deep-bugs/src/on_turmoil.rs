@@ -1,14 +1,14 @@
-//! A baseline: the same nodes, clients and judges on turmoil, with a fault injector such as its users write.
+//! A baseline: the same nodes on turmoil, with clients, judges and a fault injector such as its users write.
 
-use crate::clients::{FAULTS_END, SETTLE, StoreScene};
 use crate::naive::{CAPACITY, execute, start_input};
 use crate::subjects::SubjectNodes;
+use crate::turmoil_clients::{FAULTS_END, SETTLE, StoreScene};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
     Buffer, BufferMut, ConnectionId, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox,
     Output, SessionId, WallTime,
 };
-use seedfast_sim::{ClientId, ClientInput, ClientOutbox, ClientOutput, Progress, Scene};
+use seedfast_sim::{ClientId, ClientInput, ClientOutbox, ClientOutput};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -61,16 +61,13 @@ fn address(host: u8) -> IpAddr {
 }
 
 fn now() -> Instant {
-    instant(turmoil::sim_elapsed().expect("a host calls it"))
-}
-
-fn instant(elapsed: Duration) -> Instant {
+    let elapsed = turmoil::sim_elapsed().expect("a host calls it");
     Instant::from_nanos(elapsed.as_nanos() as u64)
 }
 
 async fn node(id: u8, run: Rc<RefCell<TurmoilRun>>) -> turmoil::Result {
     let socket = TurmoilSocket::bind().await?;
-    let mut process = run.borrow_mut().scene.process(NodeId(id));
+    let mut process = run.borrow().scene.process();
     let mut input = start_input(NodeId(id), &mut run.borrow_mut().random);
     // Timers and storage operations with their due times. A crash loses the writes among them.
     let mut pending: Vec<(Instant, Output)> = Vec::new();
@@ -208,7 +205,7 @@ pub fn run(seed: u64, factory: SubjectNodes) {
     let heal = Duration::from_nanos(FAULTS_END);
     let end = Duration::from_nanos(FAULTS_END + SETTLE);
     let run = Rc::new(RefCell::new(TurmoilRun {
-        scene: StoreScene::new(factory, 1 + random.below(8) as usize, 3, FAULTS_END + SETTLE),
+        scene: StoreScene::new(factory, 1 + random.below(8) as usize),
         random: Random::from_seed(random.next()),
         disks: std::array::from_fn(|_| vec![0; CAPACITY as usize]),
         max_disk_millis: one_of(&[1, 10, 100], random),
@@ -231,12 +228,12 @@ pub fn run(seed: u64, factory: SubjectNodes) {
 
     let ticks_per_fault = one_of(&[20, 60, 200], random);
     let mut repairs = BTreeMap::new();
-    while sim.elapsed() < end && !matches!(run.borrow().scene.progress(), Progress::Done) {
+    while sim.elapsed() < end && !run.borrow().scene.has_recovered {
         let now = sim.elapsed();
         if now < heal && random.below(ticks_per_fault) == 0 {
             let max_millis = one_of(&[100, 1000], random);
             let until = heal.min(now + Duration::from_millis(random.below(max_millis)));
-            let leader = run.borrow().scene.focus();
+            let leader = run.borrow().scene.leader;
             repairs.extend(inject(&mut sim, leader, random).into_iter().map(|repair| (repair, until)));
         }
         for (repair, _) in repairs.extract_if(.., |_, until| *until <= now) {
@@ -250,12 +247,9 @@ pub fn run(seed: u64, factory: SubjectNodes) {
             let mut run = run.borrow_mut();
             run.loss_percent = 0;
             run.max_disk_millis = 1;
-            run.scene.healed(instant(now));
+            run.scene.heal();
         }
         sim.step().unwrap_or_else(|error| panic!("{error}"));
     }
-    run.borrow_mut()
-        .scene
-        .finish(instant(sim.elapsed()))
-        .unwrap_or_else(|violation| panic!("{}", violation.what));
+    run.borrow().scene.finish().unwrap_or_else(|violation| panic!("{}", violation.what));
 }

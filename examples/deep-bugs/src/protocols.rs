@@ -10,29 +10,18 @@ use crate::vr::{VrBug, VrReplica};
 use crate::zab::{SmallZab, ZabBug};
 use seedfast_protocol::prelude::*;
 
-/// Adds assumptions, unless the build is for a commit that has none.
-macro_rules! assuming {
-    ($protocol:ident $($calls:tt)*) => {{
-        #[cfg(feature = "assumptions")]
-        let $protocol = $protocol $($calls)*;
-        $protocol
-    }};
-}
-
 /// Its view changes have no pre-vote, so it tolerates no node that can send but not receive.
 pub fn vr(bug: VrBug) -> Protocol<VrReplica> {
-    let vr = Protocol::new("vr", 3, move |_| VrReplica::new(bug))
+    Protocol::new("vr", 3, move |_| VrReplica::new(bug))
         .clients(3, registers::workload())
-        .agree("one operation at an index", |line| line.after(" at index "));
-    assuming!(
-        vr.max_down(NodeLimit::AtMost(1), VrReplica::is_recovering)
-            .tolerates(NodeLimit::Minority, &[LastingFault::Down, LastingFault::CannotSend])
-            .safe_with_any_timing()
-    )
+        .agree("one operation at an index", |line| line.after(" at index "))
+        .max_down(NodeLimit::AtMost(1), VrReplica::is_recovering)
+        .tolerates(NodeLimit::Minority, &[LastingFault::Down, LastingFault::CannotSend])
+        .safe_with_any_timing()
 }
 
 pub fn full_raft(options: Options) -> Protocol<FullRaft> {
-    // These bugs need five nodes, which a commit without `sizes` would never draw.
+    // These bugs need five nodes.
     let nodes = if matches!(
         options.bug,
         FullRaftBug::DoubleVote | FullRaftBug::StaleMatch | FullRaftBug::EarlyChange
@@ -45,22 +34,22 @@ pub fn full_raft(options: Options) -> Protocol<FullRaft> {
         .clients(3, registers::workload_of(FullRaftRequest::Put, FullRaftRequest::Get))
         .unique("one leader in a term", |line| line.after("leads term "))
         .invariant("commits agree", full_raft::commits_agree)
-        .converges("members catch up", full_raft::members_caught_up);
-    // A message has at most 16 entries.
-    let raft = assuming!(raft.sizes([3, 5]).smallest_message_limit(400));
-    let raft = assuming!(raft.tolerates(NodeLimit::Minority, LastingFault::ALL));
-    #[cfg(feature = "operator")]
+        .converges("members catch up", full_raft::members_caught_up)
+        .sizes([3, 5])
+        // A message has at most 16 entries.
+        .smallest_message_limit(400)
+        .tolerates(NodeLimit::Minority, LastingFault::ALL);
     let raft = if options.changes {
         raft.changes_members().sizes([1, 3, 5]).operator(full_raft::operator())
     } else {
         raft
     };
-    if options.leases { raft } else { assuming!(raft.safe_with_any_timing()) }
+    if options.leases { raft } else { raft.safe_with_any_timing() }
 }
 
 pub fn leaderless(bug: LeaderlessBug) -> Protocol<CasPaxos> {
     let paxos = Protocol::new("leaderless", 3, move |_| CasPaxos::new(bug)).clients(3, registers::workload());
-    assuming!(paxos.tolerates(NodeLimit::Minority, LastingFault::ALL).safe_with_any_timing())
+    paxos.tolerates(NodeLimit::Minority, LastingFault::ALL).safe_with_any_timing()
 }
 
 /// Describes one of the small protocols, whose logs begin on blank devices and have no checkpoints.
@@ -71,7 +60,7 @@ fn small<S: TypedService>(new: impl Fn(usize) -> S + Send + Sync + 'static) -> P
         .setting("batch", 8, 1..=8)
         .unique("one-leader", |line| line.after("leads term "))
         .agree("one-entry", |line| line.after(" at index "));
-    assuming!(small.safe_with_any_timing())
+    small.safe_with_any_timing()
 }
 
 pub fn small_store<S>(new: impl Fn(usize) -> S + Send + Sync + 'static) -> Protocol<S>

@@ -1,7 +1,7 @@
 //! Prints the table, and the geometric means of the ratios between rates.
 
 use crate::measure::FindCount;
-use crate::subjects::{BASELINES, BenchSubject};
+use crate::subjects::BenchSubject;
 
 /// After no find, the expected number of finds is below this with a confidence of 95 %.
 const POISSON_LIMIT: f64 = 3.0;
@@ -18,7 +18,7 @@ pub struct SubjectRow {
 pub fn print_header(against: Option<&str>) {
     let columns = format!("{:>8} {:>5} {:>7} {:>9} {:>9}", "seeds", "finds", "CPU s", "finds/s", "events/s");
     let earlier = against.map(|commit| format!(" | {columns} | ratio to {commit}")).unwrap_or_default();
-    println!("{:<34} {columns}{earlier}", "subject (* is set aside)");
+    println!("{:<42} {columns}{earlier}", "subject (* is set aside)");
 }
 
 pub fn print_row(row: &SubjectRow, is_verbose: bool) {
@@ -27,7 +27,7 @@ pub fn print_row(row: &SubjectRow, is_verbose: bool) {
         .earlier
         .as_ref()
         .map(|earlier| format!(" | {} | {}", cells(earlier), mean_ratio(&[(&row.here, earlier)])));
-    println!("{name:<34} {}{}", cells(&row.here), earlier.unwrap_or_default());
+    println!("{name:<42} {}{}", cells(&row.here), earlier.unwrap_or_default());
     if let Some((seed, violation)) = &row.here.first
         && (is_verbose || row.subject.is_control())
     {
@@ -78,20 +78,18 @@ pub fn print_means(rows: &[SubjectRow]) {
     for family in families {
         print_against_commit(family, &|subject| subject.family == family);
     }
-    for suite in ["scenarios", "assumptions", "ported"] {
-        // `raft-logs` repeats the bugs of `raft`.
-        let is_counted = |subject: &BenchSubject| subject.suite == suite && subject.family != "raft-logs";
-        print_against_commit(&format!("suite {suite}"), &is_counted);
+    for suite in ["assumptions", "ported", "examples"] {
+        print_against_commit(&format!("suite {suite}"), &|subject| subject.suite == suite);
         print_against_commit(&format!("suite {suite}, set aside"), &|subject| {
-            is_counted(subject) && subject.is_set_aside
+            subject.suite == suite && subject.is_set_aside
         });
     }
-    for baseline in BASELINES {
+    for baseline in ["naive", "turmoil"] {
         let pairs = bugs().filter(|row| row.subject.family == baseline).filter_map(|theirs| {
-            let name = format!("raft/{}", theirs.subject.variant);
+            let name = format!("ported-raft/{}", theirs.subject.variant);
             Some((&bugs().find(|row| row.subject.name() == name)?.here, &theirs.here))
         });
-        print_mean(&format!("raft against {baseline}"), pairs.collect());
+        print_mean(&format!("ported-raft against {baseline}"), pairs.collect());
     }
 }
 

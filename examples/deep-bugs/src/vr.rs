@@ -80,7 +80,6 @@ impl VrReplica {
         VrReplica { bug, ..VrReplica::default() }
     }
 
-    #[cfg(feature = "assumptions")]
     pub fn is_recovering(&self) -> bool {
         matches!(self.status, VrStatus::Booting | VrStatus::Recovering)
     }

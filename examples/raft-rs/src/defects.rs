@@ -10,47 +10,63 @@ use std::time::Duration;
 
 const MILLISECOND: u64 = 1_000_000;
 
+/// All defects, in the order of their numbers.
+pub const DEFECTS: [RaftDefect; 10] = [
+    BatchAppend,
+    RequestSnapshot,
+    LostCommit,
+    TermTwice,
+    StaleRead,
+    RemovedLeaderPanics,
+    RemovedLeaderStays,
+    SlowSnapshot,
+    SlowEntries,
+    EmptyChange,
+];
+
 /// Returns `careful`, with the scenarios of the defects beside it.
 pub fn all_scenarios() -> Protocol<RaftProcess> {
-    let defects = [
-        BatchAppend,
-        RequestSnapshot,
-        LostCommit,
-        TermTwice,
-        StaleRead,
-        RemovedLeaderPanics,
-        RemovedLeaderStays,
-        SlowSnapshot,
-        SlowEntries,
-        EmptyChange,
-    ];
-    defects.into_iter().map(exposing).fold(careful(), Protocol::also)
+    DEFECTS.into_iter().map(exposing).fold(careful(), Protocol::also)
 }
 
 /// Returns the scenario of a defect.
 pub fn exposing(defect: RaftDefect) -> Protocol<RaftProcess> {
-    let fixed = judged(Some(defect));
-    let changing = fixed.clone().sizes(1..=3).operator(Operator::member_sets(set_voters));
+    let protocol = unsteered(defect);
     let period = Duration::from_millis(500);
     let reordering = FaultRule::new([FaultShape::SlowNetwork]).every(period).lasts(period..=period);
     let power_loss = FaultRule::new([FaultShape::PowerLoss]).delay(Duration::ZERO..=Duration::ZERO);
     match defect {
-        BatchAppend => fixed
-            .named("batch-append", "defect 1: appends are batched")
-            .setting("max-size-per-msg", 4096, 4096..=4096)
+        BatchAppend => protocol
             // Only the messages of one burst are batched.
             .edit_schedule(|schedule, _| {
                 schedule.turns = Turns { burst: 900_000, burst_max: 10 * MILLISECOND }
             })
             .rule("reordering", reordering),
+        RequestSnapshot => protocol.rule("reordering", reordering),
+        TermTwice => protocol.rule("new-leader", power_loss.when(LineSelector::text("leads term"))),
+        SlowSnapshot => with_slow_disks(protocol, 600),
+        SlowEntries => with_slow_disks(protocol, 400),
+        LostCommit | StaleRead | RemovedLeaderPanics | RemovedLeaderStays | EmptyChange => protocol,
+    }
+}
+
+/// Returns the sizes, the settings and the operator that a defect needs, under the default faults alone.
+pub fn unsteered(defect: RaftDefect) -> Protocol<RaftProcess> {
+    let fixed = judged(Some(defect));
+    let changing = fixed.clone().sizes(1..=3).operator(Operator::member_sets(set_voters));
+    match defect {
+        BatchAppend => fixed.named("batch-append", "defect 1: appends are batched").setting(
+            "max-size-per-msg",
+            4096,
+            4096..=4096,
+        ),
         RequestSnapshot => fixed
             .named("request-snapshot", "defect 2: followers request snapshots")
-            .operator(Operator::new().node_action("request a snapshot", |_| RaftRequest::RequestSnapshot))
-            .rule("reordering", reordering),
+            .operator(Operator::new().node_action("request a snapshot", |_| RaftRequest::RequestSnapshot)),
         LostCommit => changing.named("lost-commit", "defect 3: a commit index alone is not written"),
-        TermTwice => with_one_voter(fixed)
-            .named("term-twice", "defect 4: a leader sends before its term is durable")
-            .rule("new-leader", power_loss.when(LineSelector::text("leads term"))),
+        TermTwice => {
+            with_one_voter(fixed).named("term-twice", "defect 4: a leader sends before its term is durable")
+        }
         StaleRead => with_one_voter(fixed)
             .named("stale-read", "defect 5: a demoted leader keeps leading")
             .setting("check-quorum", 0, 0..=0),
@@ -61,10 +77,12 @@ pub fn exposing(defect: RaftDefect) -> Protocol<RaftProcess> {
         RemovedLeaderStays => changing
             .named("removed-leader-stays", "defect 7: a removed leader keeps leading, and sends heartbeats")
             .known("defect 6", "^panic"),
-        SlowSnapshot => with_slow_disks(changing, 600)
-            .named("slow-snapshot", "defect 8: ticks go on while a snapshot is written"),
-        SlowEntries => with_slow_disks(changing, 400)
+        SlowSnapshot => changing
+            .named("slow-snapshot", "defect 8: ticks go on while a snapshot is written")
+            .media(Media::Disk),
+        SlowEntries => changing
             .named("slow-entries", "defect 9: ticks go on while entries are written")
+            .media(Media::Disk)
             .sizes(1..=2)
             .setting("explicit-joint", 0, 0..=0),
         EmptyChange => {
@@ -84,7 +102,7 @@ fn with_one_voter(protocol: Protocol<RaftProcess>) -> Protocol<RaftProcess> {
 
 /// Lets syncs outlast an election timeout during the faults, once the first leader has had time to be elected.
 fn with_slow_disks(protocol: Protocol<RaftProcess>, max_sync_millis: u64) -> Protocol<RaftProcess> {
-    protocol.media(Media::Disk).edit_schedule(move |schedule, _| {
+    protocol.edit_schedule(move |schedule, _| {
         for node in 0..schedule.nodes {
             let disk = Disk { sync_max: max_sync_millis * MILLISECOND, ..Disk::nvme() };
             let fault = Fault::DiskDegrade { target: Target::Node(node), disk, lasts: 2_500 * MILLISECOND };

@@ -40,11 +40,15 @@ fn judged(members: u8) -> Protocol<ChainMember> {
         .device_size(256 << 10)
 }
 
+/// Returns a chain that has to be complete again after the default faults.
+pub fn recovering(members: u8) -> Protocol<ChainMember> {
+    judged(members).converges("complete", is_complete)
+}
+
 /// Faults may affect all nodes at once, but destroy nothing that is durable.
 fn transient(members: u8) -> Protocol<ChainMember> {
-    judged(members)
+    recovering(members)
         .edit_schedule(move |schedule, draw| add_lease_faults(members, schedule, draw))
-        .converges("complete", is_complete)
         .probe("tail-resolved-read", "a read of a dirty key used the tail's version")
         .probe("lease-expired", "a manager proposed to remove a silent member")
         .probe("stuck-member-left", "a member could not receive or write, and left")

@@ -6,7 +6,6 @@ mod requests;
 
 pub use bugs::{BUGS, FullRaftBug, LEASE_BUGS, MEMBER_BUGS, OPERATOR_BUGS};
 pub use requests::FullRaftRequest;
-#[cfg(feature = "operator")]
 pub use requests::operator;
 
 use crate::durable::{GatedState, Recorded};
@@ -19,7 +18,6 @@ use std::collections::BTreeMap;
 pub struct Options {
     pub bug: FullRaftBug,
     pub leases: bool,
-    #[cfg_attr(not(feature = "operator"), expect(dead_code))]
     pub changes: bool,
 }
 
@@ -276,7 +274,6 @@ impl FullRaft {
         {
             self.store = RegisterMap::default();
         }
-        #[cfg(feature = "operator")]
         cx.set_members(self.commit as u64, members);
     }
 

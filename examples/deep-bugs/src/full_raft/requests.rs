@@ -14,7 +14,6 @@ pub enum FullRaftRequest {
     HandOver(u8),
 }
 
-#[cfg(feature = "operator")]
 pub fn operator() -> Operator<FullRaftRequest, RegisterResponse> {
     Operator::members(|node| FullRaftRequest::Add(node.0), |node| FullRaftRequest::Remove(node.0))
         .action("hand over", |node| FullRaftRequest::HandOver(node.0))
