@@ -90,7 +90,7 @@ where
 }
 
 pub fn small_raft(bug: RaftBug, has_specifications: bool) -> Protocol<SmallRaft> {
-    let raft = small_store(move |batch| SmallRaft::new(bug, batch, false));
+    let raft = small_store(move |batch| SmallRaft::new(bug, batch));
     if has_specifications { raft.specification(RaftSpecification::new()) } else { raft }
 }
 

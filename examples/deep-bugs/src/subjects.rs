@@ -95,7 +95,9 @@ fn ported(has_specifications: bool) -> Vec<BenchSubject> {
 
 /// The search was not tuned on these bugs, and must not be.
 fn unseen(has_specifications: bool) -> Vec<BenchSubject> {
-    let mut all = planted("leaderless", &leaderless::BUGS, |bug| on_seedfast(protocols::leaderless(bug, has_specifications)));
+    let mut all = planted("leaderless", &leaderless::BUGS, |bug| {
+        on_seedfast(protocols::leaderless(bug, has_specifications))
+    });
     all.iter_mut().for_each(|subject| subject.is_set_aside = !subject.is_control());
     all
 }
@@ -115,7 +117,7 @@ pub fn paxos_nodes(bug: paxos::PaxosBug) -> SubjectNodes {
 }
 
 pub fn raft_nodes(bug: RaftBug) -> SubjectNodes {
-    factory(move |batch| SmallRaft::new(bug, batch, false))
+    factory(move |batch| SmallRaft::new(bug, batch))
 }
 
 pub fn factory<P: TypedProcess + 'static>(new: impl Fn(usize) -> P + Send + Sync + 'static) -> SubjectNodes {

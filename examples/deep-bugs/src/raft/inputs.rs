@@ -17,12 +17,7 @@ impl TypedProcess for SmallRaft {
         if id == TICK {
             cx.set_timer(TICK, Duration::from_millis(50));
             if self.leads(cx) {
-                if self.own_load {
-                    let value = cx.random.below(1 << 30);
-                    self.propose(Some((0, value)), cx);
-                } else {
-                    self.replicate_to_all(cx);
-                }
+                self.replicate_to_all(cx);
                 if let Some(round) = self.rounds.back() {
                     cx.broadcast(&SmallRaftMessage::Confirm { term: self.term, round: round.name });
                 }

@@ -64,8 +64,6 @@ pub struct SmallRaft {
     bug: RaftBug,
     /// The most entries in one message.
     batch: usize,
-    /// Whether a leader proposes by itself, for a scenario without clients.
-    own_load: bool,
     wal: TypedWal<SmallRaftRecord>,
     is_recovered: bool,
     term: u64,
@@ -93,8 +91,8 @@ pub struct SmallRaft {
 type RaftTurn<'a, 'b> = &'a mut Context<'b, SmallRaft>;
 
 impl SmallRaft {
-    pub fn new(bug: RaftBug, batch: usize, own_load: bool) -> Self {
-        SmallRaft { bug, batch, own_load, ..SmallRaft::default() }
+    pub fn new(bug: RaftBug, batch: usize) -> Self {
+        SmallRaft { bug, batch, ..SmallRaft::default() }
     }
 
     fn leads(&self, cx: RaftTurn) -> bool {
