@@ -1,6 +1,6 @@
 //! The list of subjects, and the rule that sets a third of them aside.
 
-use crate::paxos::{self, SmallPaxos};
+use crate::paxos;
 use crate::raft::{self, RaftBug, SmallRaft};
 use crate::{examples, full_raft, leaderless, naive, protocols, vr, zab};
 use seedfast_boundary::checksum::xxh3_64_with_seed;
@@ -113,7 +113,7 @@ fn baselines() -> Vec<BenchSubject> {
 
 #[cfg(test)]
 pub fn paxos_nodes(bug: paxos::PaxosBug) -> SubjectNodes {
-    factory(move |batch| SmallPaxos::new(bug, batch))
+    factory(move |batch| paxos::SmallPaxos::new(bug, batch))
 }
 
 pub fn raft_nodes(bug: RaftBug) -> SubjectNodes {
