@@ -52,7 +52,7 @@ pub type CasSpecification = PaxosSpecification<CasBallot, Option<u64>>;
 
 /// Returns the vote of a register, unless it is the initial one.
 fn cast(key: u64, (ballot, value): CasVote) -> Option<PaxosVote<CasBallot, Option<u64>>> {
-    (ballot != CasBallot::default()).then_some(PaxosVote { slot: key, ballot, value })
+    (ballot != CasBallot::default()).then_some(PaxosVote::new(key, ballot, value))
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -69,7 +69,7 @@ fn announce(message: &SynodMessage, cx: &mut Context<SmallPaxos>) {
 }
 
 fn listed(votes: &SynodVotes) -> Vec<PaxosVote<u64, Decree>> {
-    votes.iter().map(|(&slot, &(ballot, value))| PaxosVote { slot: slot as u64, ballot, value }).collect()
+    votes.iter().map(|(&slot, &(ballot, value))| PaxosVote::new(slot as u64, ballot, value)).collect()
 }
 
 #[derive(Serialize, Deserialize)]

@@ -54,8 +54,9 @@ pub enum PaxosStep<B, V> {
     Recovers { promises: Vec<(B, Range<u64>)>, votes: Vec<PaxosVote<B, V>>, first_slot: u64 },
 }
 
-/// The last vote of an acceptor in a slot.
+/// A vote of an acceptor. Of several in one slot, the one with the highest ballot is its last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct PaxosVote<B, V> {
     /// The slot, or the key of the register.
     pub slot: u64,
@@ -63,6 +64,13 @@ pub struct PaxosVote<B, V> {
     pub ballot: B,
     /// The value.
     pub value: V,
+}
+
+impl<B, V> PaxosVote<B, V> {
+    /// Returns the vote for `value` in `slot` and `ballot`.
+    pub fn new(slot: u64, ballot: B, value: V) -> Self {
+        PaxosVote { slot, ballot, value }
+    }
 }
 
 /// Judges each [`PaxosStep<B, V>`] by the guards of the algorithm.
@@ -147,6 +155,13 @@ fn highest_promise<'a, B: Ord>(promises: &'a [(B, Range<u64>)], slots: &Range<u6
     promises.iter().filter(|(_, promised)| overlap(promised, slots)).map(|(ballot, _)| ballot).max()
 }
 
+/// Returns the last of `votes` in each slot. An acceptor may list all that it has ever cast, in any order.
+fn last_listed<B: Ord, V>(votes: &[PaxosVote<B, V>]) -> BTreeMap<u64, &PaxosVote<B, V>> {
+    let mut ascending: Vec<_> = votes.iter().collect();
+    ascending.sort_by_key(|vote| &vote.ballot);
+    ascending.into_iter().map(|vote| (vote.slot, vote)).collect()
+}
+
 /// Requires that `ballot` is not below the `highest` that the node has promised. A vote is also a promise for its slot.
 fn require_not_below<B: Ord + Debug>(
     rule: &str,
@@ -218,11 +233,12 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
         let promised = self.promises.get(&node).and_then(|promises| highest_promise(promises, &slots));
         let voted = self.last_votes(node, &slots).map(|(_, last)| last).max();
         require_not_below(PROMISES_HIGHER, &ballot, promised.max(voted), rules)?;
-        let reported: BTreeMap<u64, &B> = votes.iter().map(|vote| (vote.slot, &vote.ballot)).collect();
-        for (slot, last) in self.last_votes(node, &slots) {
+        let reported = last_listed(&votes);
+        // A resent promise predates the votes of its own ballot, whose value in those slots is already fixed.
+        for (slot, last) in self.last_votes(node, &slots).filter(|(_, last)| **last != ballot) {
             // A snapshot may have replaced a decided slot. Its votes still bind the proposer.
-            let is_reported = reported.get(slot) == Some(&last) || self.decided(*slot).is_some();
-            rules.require(REPORTS_VOTES, is_reported, || {
+            let is_reported = reported.get(slot).is_some_and(|vote| vote.ballot == *last);
+            rules.require(REPORTS_VOTES, is_reported || self.decided(*slot).is_some(), || {
                 format!("its last vote in slot {slot} is in ballot {last:?}")
             })?;
         }
@@ -367,7 +383,7 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
         rules.require(DISCARDS_DECIDED, undecided.is_none(), || {
             format!("no node has decided slot {}", undecided.expect("the rule is broken").0)
         })?;
-        let kept: BTreeMap<u64, _> = votes.iter().map(|vote| (vote.slot, vote)).collect();
+        let kept = last_listed(votes);
         // An acceptor that has stored the decided value needs nothing else of its slot.
         let is_settled = |slot: u64| {
             slot < first_slot || kept.get(&slot).is_some_and(|vote| self.decided(slot) == Some(&vote.value))

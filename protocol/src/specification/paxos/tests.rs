@@ -82,7 +82,7 @@ impl PaxosStory {
 
 /// Converts triples of a ballot, a slot and a value.
 fn listed(votes: &[(u64, u64, char)]) -> Vec<PaxosVote<u64, char>> {
-    votes.iter().map(|&(ballot, slot, value)| PaxosVote { slot, ballot, value }).collect()
+    votes.iter().map(|&(ballot, slot, value)| PaxosVote::new(slot, ballot, value)).collect()
 }
 
 fn prepares(ballot: u64, slots: Range<u64>) -> StoryStep {
@@ -151,6 +151,23 @@ fn a_promise_reports_the_last_votes() {
         story.clone().restart(1).forbid(1, promises(2, ALL, wrong), REPORTS_VOTES);
     }
     story.allow(1, promises(2, 1..u64::MAX, &[])).allow(1, promises(2, 0..1, &[(1, 0, 'a')]));
+}
+
+#[test]
+fn the_highest_of_several_votes_in_a_slot_counts() {
+    let mut story = PaxosStory::chosen();
+    story.allow(0, promises(2, ALL, &[(1, 0, 'a')])).allow(1, promises(2, ALL, &[(1, 0, 'a')]));
+    story.allow(1, proposes(2, 0, 'a')).allow(1, votes(2, 0));
+    story.forbid(1, promises(3, ALL, &[(1, 0, 'a')]), REPORTS_VOTES);
+    for both in [[(1, 0, 'a'), (2, 0, 'a')], [(2, 0, 'a'), (1, 0, 'a')]] {
+        story.allow(1, promises(3, ALL, &both)).restart(1).allow(1, recovers(&[(3, ALL)], &both, 0));
+    }
+}
+
+#[test]
+fn a_promise_may_be_resent_after_a_vote_in_its_ballot() {
+    let mut story = PaxosStory::chosen();
+    story.allow(1, promises(1, ALL, &[])).forbid(1, promises(2, ALL, &[]), REPORTS_VOTES);
 }
 
 #[test]
