@@ -113,6 +113,10 @@ impl RuleChecker<'_> {
         if holds || !tally.is_on { Ok(()) } else { Err(BrokenRule { rule: tally.name, what: describe() }) }
     }
 
+    fn is_on(&self, rule: &str) -> bool {
+        self.rules.iter().any(|tally| tally.name == rule && tally.is_on)
+    }
+
     #[track_caller]
     fn count(&mut self, rule: &str) -> &RuleTally {
         let Some(tally) = self.rules.iter_mut().find(|tally| tally.name == rule) else {

@@ -144,7 +144,8 @@ impl RaftSpecification {
     ) -> RuleResult {
         let node = rules.node();
         let former = std::mem::take(self.own_mut(rules));
-        let has_vote = term == former.term && former.vote.is_none_or(|given| vote == Some(given));
+        let keeps = |given| vote.is_some_and(|stored| stored == given || self.has_won(term, stored));
+        let has_vote = term == former.term && former.vote.is_none_or(keeps);
         let is_own_vote = term == former.term && self.is_unused_own_vote(term, node);
         let rule = if is_own_vote { "keeps a vote for itself" } else { "recovers its term and vote" };
         rules.require(rule, term > former.term || has_vote, || match former.vote {
@@ -191,13 +192,19 @@ impl RaftSpecification {
         let is_own_vote = self.is_unused_own_vote(term, rules.node());
         let rule = if is_own_vote { "keeps a vote for itself" } else { "votes once in a term" };
         let given = self.votes.insert((term, rules.node()), vote).map_or(candidate, |(given, _)| given);
-        rules.require(rule, given == candidate, || format!("it has voted for {given}"))
+        let is_allowed = given == candidate || self.has_won(term, candidate);
+        rules.require(rule, is_allowed, || format!("it has voted for {given}"))
+    }
+
+    /// A vote for the winner elects no other node, so some variants store the leader of a term as their vote.
+    fn has_won(&self, term: u64, node: NodeId) -> bool {
+        self.tree.get(term).is_some_and(|state| state.leader == Some(node))
     }
 
     /// No other node counts the vote of a candidate that has lost, so some variants take it back.
     fn is_unused_own_vote(&self, term: u64, node: NodeId) -> bool {
-        let has_won = self.tree.get(term).is_some_and(|state| state.leader == Some(node));
-        !has_won && self.votes.get(&(term, node)).is_some_and(|(candidate, _)| *candidate == node)
+        !self.has_won(term, node)
+            && self.votes.get(&(term, node)).is_some_and(|(candidate, _)| *candidate == node)
     }
 
     /// Returns the voters of a candidate, each with what it had acknowledged.
@@ -422,41 +429,34 @@ impl RaftSpecification {
         Ok(())
     }
 
-    /// A pending read keeps its beginning when it is retried. The id of a granted one is free again.
+    /// Of the reads that share an id, the latest counts: it must not join a confirmation that is already in flight.
     fn begin_read(&mut self, id: u64, rules: &RuleChecker<'_>) -> RuleResult {
         let began = self.now;
         let own = self.own_mut(rules);
-        let new = BegunRead {
-            began,
-            not_before: own.stepped_before,
-            committed: own.committed.index,
-            is_granted: false,
-        };
-        let read = own.reads.entry(id).or_insert(new);
-        if read.is_granted {
-            *read = new;
-        }
+        let read = BegunRead { began, not_before: own.stepped_before, committed: own.committed.index };
+        own.reads.insert(id, read);
         Ok(())
     }
 
     /// Section 8, and section 6.4 of the dissertation.
     fn grant_read(&mut self, id: u64, index: u64, rules: &mut RuleChecker<'_>) -> RuleResult {
-        let read = self.own_mut(rules).reads.get_mut(&id).map(|read| {
-            read.is_granted = true;
-            *read
-        });
+        let read = self.own(rules).reads.get(&id);
         let (Some(read), Some((term, state))) = (read, self.own_term(rules)) else {
             return rules.require("reads as the latest leader", false, || {
                 "it has not reported `Leads`, or no `BeginsRead` with this id".to_owned()
             });
         };
+        // A new leader cannot know which of the entries that it has inherited are committed.
+        let due = read.committed.max(state.inherited.index);
         let followers = state.followers_since(read.began).with(rules.node());
-        rules.require("confirms a read with a quorum", state.has_quorum(followers), || {
-            format!(
-                "of the voters {}, only {followers:?} have followed it since the read began",
-                state.voters()
-            )
-        })?;
+        let voters = state.voters();
+        let describe =
+            || format!("of the voters {voters}, only {followers:?} have followed it since the read began");
+        rules.require("confirms a read with a quorum", state.has_quorum(followers), describe)?;
+        // A read under a lease counts no voters.
+        if rules.is_on("confirms a read with a quorum") {
+            rules.require("counts the latest voters", state.has_latest_quorum(followers, due), describe)?;
+        }
         let successor =
             self.tree.after(term).find(|(_, later)| later.elected < read.not_before).map(|(later, _)| later);
         rules.require("reads as the latest leader", successor.is_none(), || {
@@ -465,8 +465,6 @@ impl RaftSpecification {
                 successor.unwrap_or(term)
             )
         })?;
-        // A new leader cannot know which of the entries that it has inherited are committed.
-        let due = read.committed.max(state.inherited.index);
         rules.require("reads all earlier commits", index >= due, || {
             format!("the entries up to {due} may have been committed before the read began")
         })

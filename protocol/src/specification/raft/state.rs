@@ -55,13 +55,12 @@ impl RaftNodeView {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BegunRead {
-    /// The number of its first step.
+    /// The number of the step that began it.
     pub(super) began: u64,
     /// A node can be paused between checking its lease and reporting the read, but the check came after this time.
     pub(super) not_before: Instant,
     /// The leader's commit index at its beginning.
     pub(super) committed: u64,
-    pub(super) is_granted: bool,
 }
 
 /// The voters from an index on. In a joint configuration, a quorum needs a majority of each set.

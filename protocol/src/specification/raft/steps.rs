@@ -73,9 +73,9 @@ pub enum RaftStep {
         /// The term of the leader.
         term: u64,
     },
-    /// The leader accepts a read that does not go through the log.
+    /// The leader accepts a read that does not go through the log. The retry of a pending read is no step.
     BeginsRead {
-        /// The number of the read, or of a batch of reads that share one confirmation.
+        /// The number of the read, or of a batch of reads that share one confirmation. Their latest beginning counts.
         id: u64,
     },
     /// The leader has confirmed its leadership for a read.

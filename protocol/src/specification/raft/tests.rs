@@ -128,6 +128,18 @@ fn a_variant_may_take_back_the_vote_of_a_candidate_that_has_not_won() {
 }
 
 #[test]
+fn a_node_may_store_the_winner_as_its_vote() {
+    let mut raft = SteppedRaft::led();
+    raft.take(&[2], votes(2, 0));
+    raft.take(&[0, 1], votes(2, 1));
+    raft.rejects(2, recovers(2, Some(1), 0, 0), "recovers its term and vote");
+    raft.take(&[1], Leads { term: 2 });
+    raft.rejects(2, recovers(2, Some(2), 0, 0), "recovers its term and vote");
+    raft.clone().take(&[2], votes(2, 1));
+    raft.take(&[2], recovers(2, Some(1), 0, 0));
+}
+
+#[test]
 fn a_leader_has_what_its_voters_have_acknowledged() {
     let mut raft = SteppedRaft::led();
     raft.take(&[1, 2], votes(2, 2));
@@ -301,6 +313,34 @@ fn a_read_needs_a_confirmation_after_its_beginning() {
     leased.take(&[0], GrantsRead { id: 7, index: 1 });
     leased.take(&[0], BeginsRead { id: 7 });
     leased.rejects(0, GrantsRead { id: 7, index: 1 }, "reads as the latest leader");
+}
+
+#[test]
+fn a_read_cannot_join_a_confirmation_in_flight() {
+    let mut raft = SteppedRaft::led();
+    raft.take(&[0, 0], BeginsRead { id: 7 });
+    raft.take(&[2], Follows { term: 1 });
+    raft.clone().take(&[0], GrantsRead { id: 7, index: 1 });
+    raft.take(&[0], BeginsRead { id: 7 });
+    raft.rejects(0, GrantsRead { id: 7, index: 1 }, "confirms a read with a quorum");
+}
+
+#[test]
+fn former_voters_confirm_no_read_that_begins_after_the_change_is_committed() {
+    let mut raft = SteppedRaft::new(1);
+    raft.elect(1, &[0]);
+    raft.replicate(1, 1, &[0, 1]);
+    raft.replicate(1, 2, &[0, 1]);
+    raft.take(&[0], changes(2, &[0, 1], &[]));
+    raft.take(&[0], BeginsRead { id: 1 });
+    raft.take(&[0], Commits { index: 2 });
+    raft.take(&[0], GrantsRead { id: 1, index: 2 });
+    raft.take(&[0], BeginsRead { id: 2 });
+    let grant = GrantsRead { id: 2, index: 2 };
+    raft.rejects(0, grant.clone(), "counts the latest voters");
+    raft.clone().without("confirms a read with a quorum").take(&[0], grant.clone());
+    raft.take(&[1], Follows { term: 1 });
+    raft.take(&[0], grant);
 }
 
 #[test]
