@@ -13,6 +13,8 @@ pub trait ReplicatedLog: TypedProcess + 'static {
     type Entry: PartialEq + Debug;
 
     /// Returns the index up to which the node has all entries and regards them as committed, or `None` while it recovers.
+    ///
+    /// They must be durable on a quorum. An only voter that commits before its sync returns at most its durable index.
     fn commit_index(&self) -> Option<u64>;
 
     /// Returns an entry, committed or not. It is `None` beyond either end of the log.
@@ -32,6 +34,8 @@ pub(super) struct CommitHistory<N: ReplicatedLog> {
     highest: u64,
     /// For each node, the index up to which its log agrees with the commits. A turn compares only from there on.
     matched: BTreeMap<NodeId, u64>,
+    /// The commit index of each node at the last update.
+    commits: BTreeMap<NodeId, u64>,
     /// The nodes that were running and had recovered at the last update.
     recovered: PeerSet,
 }
@@ -42,6 +46,7 @@ impl<N: ReplicatedLog> CommitHistory<N> {
             entries: BTreeMap::new(),
             highest: 0,
             matched: BTreeMap::new(),
+            commits: BTreeMap::new(),
             recovered: PeerSet::EMPTY,
         }
     }
@@ -58,7 +63,12 @@ impl<N: ReplicatedLog> CommitHistory<N> {
         self.highest = self.highest.max(commit);
         // After a restart or a truncation, the whole log is compared again.
         let former = self.matched.get(&node).copied().unwrap_or_default();
-        let is_intact = self.recovered.contains(node) && (former == 0 || self.holds(log, former));
+        let former_commit = self.commits.insert(node, commit).unwrap_or_default();
+        // Multi-Paxos replaces single entries, so one that has matched may differ by the time that the node commits it.
+        let mut new_commits = former_commit.max(log.snapshot_index()) + 1..=commit.min(former);
+        let is_intact = self.recovered.contains(node)
+            && (former == 0 || self.holds(log, former))
+            && new_commits.all(|index| self.holds(log, index));
         let first = if is_intact { former + 1 } else { 1 };
         let mut index = first.max(log.snapshot_index());
         while index <= self.highest && self.holds(log, index) {
@@ -136,5 +146,46 @@ impl<N: ReplicatedLog> StateJudge for ElectableJudge<N> {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedfast_boundary::Start;
+    use seedfast_typed::Context;
+
+    /// A log with one letter for each entry.
+    struct LetterLog(&'static str);
+
+    impl TypedProcess for LetterLog {
+        type Message = ();
+
+        fn start(&mut self, _: &Start, _: &mut Context<'_, Self>) {}
+
+        fn receive(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
+    }
+
+    impl ReplicatedLog for LetterLog {
+        type Entry = char;
+
+        fn commit_index(&self) -> Option<u64> {
+            None
+        }
+
+        fn entry(&self, index: u64) -> Option<char> {
+            self.0.chars().nth(index as usize - 1)
+        }
+    }
+
+    #[test]
+    fn an_entry_that_has_matched_is_compared_again_at_its_commit() {
+        let mut history = CommitHistory::new();
+        history.recovered = PeerSet::first(2);
+        history.update(NodeId(0), &LetterLog("abcde"), 5).unwrap();
+        history.update(NodeId(1), &LetterLog("abcde"), 2).unwrap();
+        history.update(NodeId(1), &LetterLog("abxde"), 2).unwrap();
+        let what = history.update(NodeId(1), &LetterLog("abxde"), 5).unwrap_err();
+        assert_eq!(what, "n1 commits 'x' at index 3, where 'c' was committed");
     }
 }
