@@ -287,6 +287,11 @@ impl RunningNodes {
         }
     }
 
+    /// Whether observations of the kind `STEP` are steps. A protocol without a specification may have its own use for it.
+    pub(super) fn has_steps(&self) -> bool {
+        !self.judges.borrow().specifications.is_empty()
+    }
+
     pub(super) fn judge_turn(&self, node: NodeId) {
         let judges = &mut self.judges.borrow_mut().of_states;
         if judges.is_empty() {

@@ -173,7 +173,8 @@ impl Scene for ProtocolScene {
         if let Some(export) = self.running.export.get() {
             export.borrow_mut().observe(seen, &self.running.judges.borrow().specifications);
         }
-        if !matches!(seen.kind, TYPED_EVENT | STEP) {
+        let is_step = seen.kind == STEP && self.running.has_steps();
+        if !is_step && seen.kind != TYPED_EVENT {
             if self.has_line_judges && (self.operated.is_some() || self.definition.changes_members) {
                 self.excuse_impaired();
             }
@@ -182,7 +183,7 @@ impl Scene for ProtocolScene {
             return FailureRecord::verdict(&self.failures);
         }
         // Steps are judged here in the full stack too, so that a specification sees exactly those of the trace.
-        if seen.kind == STEP {
+        if is_step {
             self.running.judge_step(seen);
         } else if !self.is_full_stack() {
             self.running.judge_event(seen.at, seen.node, seen.bytes);

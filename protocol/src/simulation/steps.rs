@@ -140,7 +140,7 @@ impl SpecificationSet {
 
     /// Returns the `Debug` text of an encoded step. Only a specification knows its type.
     pub(super) fn describe(&self, bytes: &[u8]) -> Option<String> {
-        let (step_type, value) = split_step(bytes)?;
+        let (step_type, value) = split_step(bytes).filter(|_| !self.is_empty())?;
         let text = self.judge_of(step_type).and_then(|judge| judge.describe(value));
         Some(text.unwrap_or_else(|| format!("a `{step_type}` that no specification takes")))
     }
@@ -175,15 +175,7 @@ impl SpecificationSet {
 /// A crash keeps an observation if it keeps the next effect. So no message or write outlives the step that announces it,
 /// in whichever order the node has produced them. A step that outlives its message looks like a loss in the network.
 pub(super) fn put_steps_first(outputs: &mut [Output]) {
-    let mut steps = 0;
-    for index in 0..outputs.len() {
-        match outputs[index] {
-            Output::Observe { kind: STEP, .. } => {
-                outputs[steps..=index].rotate_right(1);
-                steps += 1;
-            }
-            Output::Halt { .. } => return,
-            _ => {}
-        }
-    }
+    let halt = outputs.iter().position(|output| matches!(output, Output::Halt { .. }));
+    let end = halt.unwrap_or(outputs.len());
+    outputs[..end].sort_by_key(|output| !matches!(output, Output::Observe { kind: STEP, .. }));
 }

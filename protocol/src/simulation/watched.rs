@@ -107,7 +107,9 @@ impl Process for WatchedProcess {
             }
         }
         let Some(outputs @ [_, ..]) = out.outputs_mut().get_mut(first..) else { return };
-        put_steps_first(outputs);
+        if self.nodes.has_steps() {
+            put_steps_first(outputs);
+        }
         record.damage_filter.after_turn(outputs);
         for output in outputs {
             match output {

@@ -91,6 +91,8 @@ impl TypedProcess for Elector {
 #[derive(Clone, Default)]
 struct ElectionRules {
     votes: BTreeMap<(u64, NodeId), NodeId>,
+    /// A later vote breaks a rule, also in a run without faults.
+    last_term: Option<u64>,
 }
 
 impl Specification for ElectionRules {
@@ -101,6 +103,9 @@ impl Specification for ElectionRules {
     fn step(&mut self, step: ElectionStep, rules: &mut RuleChecker<'_>) -> Result<(), BrokenRule> {
         let node = rules.node();
         match step {
+            ElectionStep::Votes { term, .. } if self.last_term.is_some_and(|last| term > last) => {
+                rules.require("resigns", false, || "the last term is over".into())
+            }
             ElectionStep::Votes { term, candidate } => {
                 let former = self.votes.insert((term, node), candidate);
                 rules.require(VOTES_ONCE, former.is_none(), || "it has voted before".into())
@@ -238,6 +243,55 @@ fn the_rule_is_part_of_the_kind() {
     command(known(ElectionBug::ForgetsVote), "run --seeds 0..20 --out", out, 0);
     let report = command(known(ElectionBug::LeadsAlone), "run --seeds 0..20 --no-shrink --out", out, 1);
     assert!(report.contains("Election (leads with a majority)"), "{report}");
+}
+
+#[test]
+fn shrinking_and_fixed_keep_to_the_rule() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    let bundle = format!("{out}/small.repro");
+    let limited = |last| {
+        let rules = ElectionRules { last_term: Some(last), ..ElectionRules::default() };
+        electors(ElectionBug::ForgetsVote).specification(rules)
+    };
+    let forgetful = || limited(20);
+    assert!(violation_of(&forgetful().faults(&[]), "Election").contains("`resigns`"));
+    let votes_twice = |seed: &u64| {
+        run(&forgetful(), *seed).broken.is_some_and(|broken| broken.violation.what.contains(VOTES_ONCE))
+    };
+    let seed = (0..100).find(votes_twice).unwrap();
+
+    command(forgetful(), &format!("shrink election {seed} --out"), &bundle, 0);
+    let report = command(forgetful(), "replay", &bundle, 1);
+    assert!(report.contains("breaks the rule `votes once in a term`"), "{report}");
+
+    // The bundle itself fails both times, so the limit decides nothing.
+    let fixed = |last| command(limited(last), &format!("fixed {bundle} --for 1ms --jobs 1 --out"), out, 1);
+    let report = fixed(0);
+    assert!(report.contains("resigns") && !report.contains("-unfixed.repro"), "{report}");
+    let report = fixed(20);
+    assert!(report.contains("-unfixed.repro"), "{report}");
+}
+
+#[test]
+fn without_a_specification_no_observation_is_moved_or_shown_as_a_step() {
+    struct OwnKind;
+
+    impl TypedProcess for OwnKind {
+        type Message = ();
+
+        fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+            cx.log(format_args!("logs first"));
+            cx.out.observe(seedfast_boundary::ObservationKind(250), |bytes| bytes.extend(b"\x03own"));
+        }
+
+        fn receive(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
+    }
+
+    let own = || Protocol::without_clients("own", 1, |_: &NodeConfig| OwnKind).faults(&[]);
+    let trace = command(own(), "replay --verbose own", "0", 0);
+    assert!(!trace.contains("no specification takes"), "{trace}");
+    assert!(trace.find("logs first").unwrap() < trace.find("kind 250").expect(&trace), "{trace}");
 }
 
 #[test]
