@@ -230,13 +230,6 @@ pub trait Scene {
     fn client(&mut self, _client: ClientId, _now: Instant, _input: ClientInput, _out: &mut dyn ClientOutbox) {
     }
 
-    /// Describes an observation that is a step of the algorithm, for timelines and printed traces. It is called on a
-    /// scene that has not run.
-    #[doc(hidden)]
-    fn describe_step(&self, _kind: ObservationKind, _bytes: &[u8]) -> Option<String> {
-        None
-    }
-
     /// Checks an observation. Probes ([`ObservationKind::PROBE`]) are counted by the world and not passed on.
     ///
     /// # Errors

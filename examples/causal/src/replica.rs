@@ -73,8 +73,6 @@ pub(crate) struct CausalReplica {
     pub(crate) registers: BTreeMap<u64, (HybridTime, NodeId, u64)>,
 }
 
-type Cx<'a> = Context<'a, CausalReplica>;
-
 impl CausalReplica {
     pub(crate) fn new(config: &NodeConfig) -> Self {
         let bug = config.setting("bug").checked_sub(1).and_then(|index| BUGS.get(index as usize));
@@ -114,7 +112,7 @@ impl CausalReplica {
         self.updates.push(update);
     }
 
-    fn put(&mut self, key: u64, value: u64, cx: &mut Cx) -> Result<(), LogError> {
+    fn put(&mut self, key: u64, value: u64, cx: &mut Context<'_, Self>) -> Result<(), LogError> {
         let time = self.latest_time.next(cx.now.wall.0 / 1_000_000);
         let update = CausalUpdate { key, value, origin: self.node, time, dependencies: self.applied.clone() };
         self.store(update.clone())?;
@@ -130,23 +128,23 @@ impl CausalReplica {
 impl TypedProcess for CausalReplica {
     type Message = CausalMessage;
 
-    fn start(&mut self, start: &Start, cx: &mut Cx) {
+    fn start(&mut self, start: &Start, cx: &mut Context<'_, Self>) {
         self.log.open(start, DeviceId(0), cx.out);
     }
 
-    fn input(&mut self, input: Input, cx: &mut Cx) {
+    fn input(&mut self, input: Input, cx: &mut Context<'_, Self>) {
         if let Some(event) = self.log.input(&input, cx.out).filter(|event| event.is_recovery) {
             event.records.into_iter().for_each(|update| self.apply(update));
             self.timer(GOSSIP, cx);
         }
     }
 
-    fn timer(&mut self, _: TimerId, cx: &mut Cx) {
+    fn timer(&mut self, _: TimerId, cx: &mut Context<'_, Self>) {
         cx.broadcast(&CausalMessage::Have(self.applied.clone()));
         cx.set_timer(GOSSIP, GOSSIP_INTERVAL);
     }
 
-    fn receive(&mut self, from: NodeId, message: CausalMessage, cx: &mut Cx) {
+    fn receive(&mut self, from: NodeId, message: CausalMessage, cx: &mut Context<'_, Self>) {
         if !self.log.is_ready() {
             return;
         }
@@ -192,7 +190,12 @@ impl TypedService for CausalReplica {
     type Request = CausalRequest;
     type Response = CausalResponse;
 
-    fn request(&mut self, CausalRequest(operation, token): CausalRequest, client: ReplyTo, cx: &mut Cx) {
+    fn request(
+        &mut self,
+        CausalRequest(operation, token): CausalRequest,
+        client: ReplyTo,
+        cx: &mut Context<'_, Self>,
+    ) {
         if !self.log.is_ready() || !self.applied.includes(&token) {
             return cx.respond(client, &CausalResponse::TryAnother);
         }

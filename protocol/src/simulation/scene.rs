@@ -20,7 +20,7 @@ use seedfast_campaign::__private::add_note;
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
 use seedfast_sim::__private::{
     FailureRecord, FaultDescription, FaultExecutor, NodeTraffic, OperatorWork, ProcessHost, RunFault,
-    SceneStrike, StormThreshold,
+    SceneHooks, SceneStrike, StormThreshold,
 };
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -191,8 +191,8 @@ impl Scene for ProtocolScene {
         self.verdict_of_turns()
     }
 
-    fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {
-        if kind == STEP { self.running.judges.borrow().specifications.describe(bytes) } else { None }
+    fn private_hooks(&mut self) -> Option<&mut dyn SceneHooks> {
+        Some(self)
     }
 
     fn needs_time_of_turns(&self) -> bool {
@@ -411,5 +411,11 @@ impl Scene for ProtocolScene {
 
     fn history(&self) -> String {
         self.clients.as_ref().map(|clients| clients.history()).unwrap_or_default()
+    }
+}
+
+impl SceneHooks for ProtocolScene {
+    fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {
+        if kind == STEP { self.running.judges.borrow().specifications.describe(bytes) } else { None }
     }
 }

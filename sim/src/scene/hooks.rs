@@ -1,13 +1,19 @@
 //! The hooks of Seedfast's own scenes. A release pins every method of [`Scene`](super::Scene), so new ones go here.
 
 use crate::world::health::LinkHealth;
-use seedfast_boundary::NodeId;
+use seedfast_boundary::{NodeId, ObservationKind};
 
 /// What the world reports to a scene, or asks of it, beside the methods of [`Scene`](super::Scene). Each hook has a
 /// default that does nothing. A scene that wraps another passes on its [`private_hooks`](super::Scene::private_hooks).
 pub trait SceneHooks {
     /// Reports that the health of some links may have changed.
     fn links_changed(&mut self, _health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {}
+
+    /// Describes an observation that is a step of the algorithm, for timelines and printed traces. It is called on a
+    /// scene that has not run.
+    fn describe_step(&self, _kind: ObservationKind, _bytes: &[u8]) -> Option<String> {
+        None
+    }
 }
 
 #[test]

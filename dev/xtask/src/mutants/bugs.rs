@@ -35,12 +35,20 @@ pub(crate) struct BugsArgs {
     /// Has no effect
     #[arg(long, hide = true)]
     guide: bool,
+    /// Has no effect
+    #[arg(long, hide = true)]
+    shrink: bool,
 }
 
 /// Measures the named bugs, or all.
 pub(crate) fn run(args: &BugsArgs) -> TaskResult {
     if args.guide {
         eprintln!("warning: --guide has no effect, because guided campaigns were removed: omit it");
+    }
+    if args.shrink {
+        eprintln!(
+            "warning: --shrink has no effect, because the tests of the command `shrink` check that: omit it"
+        );
     }
     let all = list::read()?;
     let mut bugs = choose(&all, &args.names)?;
