@@ -67,6 +67,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("server", "node kv runtime-real help core"),
     ("protocol", "replay campaign harness runtime-sim sim node help runtime-real runtime typed boundary"),
     ("example-bank", "server core"),
+    ("example-causal", "protocol"),
     ("example-raft", "protocol"),
     ("example-craq", "protocol core"),
     ("runtime-sim", "sim runtime boundary"),
