@@ -49,5 +49,5 @@ fn print_first(label: &str, protocols: &[&dyn Scenario], is_wanted: impl Fn(&Run
     let mut scene = protocol.scene_typed(&plan, seed).expect("a drawn plan is valid");
     let run = run_plan(&mut World::new(), PlanRun::whole(seed, &plan), None, &mut *scene, &mut NoTrace);
     assert_eq!(run.outcome.broken, None, "seed {seed} of `{}`", protocol.name());
-    println!("{label}: {} {seed} {:032x}", protocol.name(), run.outcome.trace_hash);
+    println!("{} {seed} {label}: {:032x}", protocol.name(), run.outcome.trace_hash);
 }

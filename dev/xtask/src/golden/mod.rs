@@ -84,7 +84,7 @@ const PAXOS_TOP: &str = "\
 # XXH3-128 of the traces: scenario, seed, hash. Written by `cargo xtask golden --bless`, in a commit that gives the reason.
 ";
 const RAFT_TOP: &str = "\
-# The example Raft: a kind of seed or a setting, the first scenario and seed that have it, and the hash of that trace.
+# The example Raft: the first scenario and seed that have a kind of seed or a setting, that kind or setting, and the hash.
 # Written by `cargo xtask golden --bless`, in a commit that gives the reason.
 ";
 const PROGRAMS_TOP: &str = "\
