@@ -189,6 +189,14 @@ fn a_group_that_has_lost_every_snapshot_need_not_serve() {
     assert!(outcome.probes.contains_key("votes-below-damaged-snapshot"));
 }
 
+/// A deposed leader rightly ignored a snapshot offer (I54), but the audit expected it to catch up (I44).
+#[test]
+fn a_leader_may_ignore_an_offer_beyond_its_proposals() {
+    let plan = include_str!("../plans/everything-3963769791.json");
+    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    assert_eq!(run_plan(&mut World::new(), &EVERYTHING, &plan, 3_963_769_791).broken, None);
+}
+
 /// A candidate counted on a voter whose device hung, and its prepares kept a healthy quorum from electing a leader (I27).
 #[test]
 fn a_candidate_that_counts_on_a_hung_device_is_given_up() {

@@ -32,8 +32,10 @@ struct OpenCatchUp {
 /// What one incarnation lacks, and has requested.
 #[derive(Default)]
 pub(super) struct CatchUpAudit {
-    /// The longest decided prefix that a peer has reported.
+    /// The longest decided prefix that a peer has reported. The replica may request the slots below it.
     reported: Slot,
+    /// The longest reported prefix that the replica must request. It excludes offers that a leader may ignore.
+    required: Slot,
     open: Option<OpenCatchUp>,
     /// Until when the replica may wait for responses instead of asking.
     may_wait_until: Instant,
@@ -80,7 +82,11 @@ impl CatchUpAudit {
     ) -> Verdict {
         let TurnExchange { messages, before, after, .. } = *exchange;
         let now = turn.now.monotonic;
-        self.reported = self.reported.max(reported_prefix(turn, exchange).unwrap_or_default());
+        let prefix = reported_prefix(turn, exchange).unwrap_or_default();
+        self.reported = self.reported.max(prefix);
+        if !is_offer_beyond_proposals(exchange) {
+            self.required = self.required.max(prefix);
+        }
         self.judge_retries(turn, exchange)?;
         match &messages.received {
             Some((from, Message::CatchUp(request))) => judge_response(turn, exchange, *from, *request)?,
@@ -123,7 +129,9 @@ impl CatchUpAudit {
                 self.open = Some(OpenCatchUp { peer, awaited: request.messages });
             }
         }
-        if after.decided < self.reported && !turn.members.retired.contains(turn.me) {
+        let is_retired = turn.members.retired.contains(turn.me);
+        let may_ask = after.decided < self.reported && !is_retired;
+        if may_ask && after.decided < self.required {
             let will_ask = timers.is_due_by(Timer::Repair, now + turn.config.retransmit.times(SLACK));
             let is_idle = turn.is_timer(Timer::Repair) && self.may_wait_until <= now;
             require!(
@@ -132,9 +140,9 @@ impl CatchUpAudit {
                 will_ask && !is_idle,
                 "the slots from {} to {} are not requested",
                 after.decided,
-                self.reported
+                self.required
             );
-        } else if turn.is_timer(Timer::Repair) && requests(exchange).next().is_some() {
+        } else if !may_ask && turn.is_timer(Timer::Repair) && requests(exchange).next().is_some() {
             let reported = turn.replica.progress(now).and_then(|progress| progress.reported);
             require!(
                 "I43",
@@ -203,6 +211,16 @@ fn reported_prefix<M>(turn: &AuditedTurn<'_, M>, exchange: &TurnExchange<'_>) ->
             messages.commit_index().filter(|(ballot, _)| *ballot >= before.promised).map(|(_, commit)| commit)
         }
     }
+}
+
+/// Whether a leader has received a snapshot offer beyond its last proposal.
+///
+/// The leader may ignore the offer, because those slots may belong to another history (I54). If a successor has
+/// decided them, the successor's commit index reports them again. The core ignores only some of these offers, but
+/// the audit does not repeat its conditions.
+fn is_offer_beyond_proposals(exchange: &TurnExchange<'_>) -> bool {
+    let Some((_, Message::Snapshot(offer))) = &exchange.messages.received else { return false };
+    exchange.next_proposal.is_some_and(|next| offer.decided > next)
 }
 
 fn judge_response(

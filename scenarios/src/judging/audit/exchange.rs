@@ -87,6 +87,8 @@ pub(super) struct TurnExchange<'a> {
     pub(super) is_voter: bool,
     /// Whether a higher ballot may have to wait until a region is closed.
     pub(super) has_region: bool,
+    /// The slot after the last proposal of this term, or 0 before the first. `None` if the replica does not lead.
+    pub(super) next_proposal: Option<Slot>,
 }
 
 /// The audits of whole turns.
@@ -118,8 +120,9 @@ impl ExchangeAudits {
         let after = &turn.status();
         let before = &self.before.replace(*after).unwrap_or(*after);
         let is_voter = turn.members.voters.contains(turn.me) && !after.amnesiac;
-        let exchange =
-            &TurnExchange { messages, before, after, is_voter, has_region: roles.follower.has_region };
+        let has_region = roles.follower.has_region;
+        let next_proposal = roles.term.as_ref().map(|term| term.record.next);
+        let exchange = &TurnExchange { messages, before, after, is_voter, has_region, next_proposal };
         self.timers.judge(turn, exchange)?;
         if turn.ends_configuration() {
             self.election.enter_configuration();
