@@ -1,6 +1,7 @@
 //! Ordered links, nodes without clients, and the randomness of libraries on real processes.
 
 use crate::processes::Site;
+use seedfast_node::__private::launcher::signal;
 
 #[test]
 fn ordered_links_carry_more_than_the_queue_and_report_a_restart() {
@@ -17,7 +18,9 @@ fn ordered_links_carry_more_than_the_queue_and_report_a_restart() {
     receiver.prints("node 2 lacks `ordered_links`");
     other.prints("has `ordered_links`");
     assert!(!receiver.output().contains("panicked"), "{}", receiver.output());
-    drop(receiver);
+    // A kill would lose the last 100 ms of the recording.
+    signal(&receiver.process, "TERM").unwrap();
+    receiver.ends(0, "");
     let replay = site.start_build("ordered", "replay recordings -v --kind log").ends(0, "SAME");
     assert!(replay.contains("INFO protocol_test_node::streamer: connected peer=n0"), "{replay}");
 }

@@ -4,7 +4,7 @@
 mod surveyor;
 
 use crate::processes::{Site, wait_for};
-use seedfast_node::__private::launcher::PATIENCE;
+use seedfast_node::__private::launcher::{PATIENCE, signal};
 use seedfast_protocol::Client;
 use seedfast_protocol::prelude::*;
 use seedfast_sim::World;
@@ -37,7 +37,10 @@ fn real_facts() -> BTreeSet<String> {
     assert!(!sender.output().contains("dropped"), "{}", sender.output());
     client(&site, 0).call(&Fill(3)).unwrap();
     sender.prints("the queue towards node 1 is full");
-    drop((sender, receiver));
+    // A kill would lose the last 100 ms of the recording, which may be all of it.
+    signal(&sender.process, "TERM").unwrap();
+    sender.ends(0, "");
+    drop(receiver);
     site.start_build("surveyor", "replay recordings").ends(0, "SAME");
     let _restarted = site.serve_build("surveyor", 1, "");
     facts.extend(facts_with(&site, 1, "incarnation 2"));
