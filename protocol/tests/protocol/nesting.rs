@@ -6,7 +6,7 @@ mod chain;
 use crate::processes::Site;
 use chain::{Chain, ChainRequest, Chained, chained};
 use seedfast_boundary::BufferMut;
-use seedfast_node::__private::launcher::PATIENCE;
+use seedfast_node::__private::launcher::{PATIENCE, signal};
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{Client, FormatOptions, ServeOptions};
 use seedfast_typed::{decode, encode};
@@ -38,7 +38,8 @@ fn a_served_node_and_its_replay_accept_messages_up_to_the_limit() {
     assert_limit_holds(&site);
     node.prints("over 32768 levels");
     start(&format!("call --port {} --json Received({MAX_LINKS})", site.port)).ends(0, "[0,[0,");
-    drop(node);
+    signal(&node.process, "TERM").unwrap();
+    node.ends(0, "");
     start("replay all --verbose").ends(0, "Chain(0, Some(Chain(0, ");
 }
 
