@@ -31,7 +31,6 @@ pub use crate::requests::{
     COMMAND_GROUPS, Conversation, FAULT_AT_REQUEST, KEY_MARK, NO_RECOVERY, NO_TIMEOUT, RequestDeviation,
     RequestFault, RequestLabel, RequestPlace, SERVER_EXIT, StreamWrite,
 };
-pub use crate::scene::hooks::SceneHooks;
 pub use crate::strike::directed::DirectedStep;
 pub use crate::strike::lies::{LieRule, LieVerb};
 pub use crate::strike::operator::{DeviceCopier, OperatorStep, OperatorVerb, OperatorWork};

@@ -26,8 +26,8 @@ impl ClockCopy {
     }
 }
 
-/// What a scene requires of a run beyond its schedule. The host has it, because the released functions of the world take
-/// no plan, and a scene that wraps another passes on the host, but perhaps not the private hooks.
+/// What a scene requires of a run beyond its schedule. The host has it, so a scene that wraps another forwards it with
+/// [`Scene::process_host`].
 #[derive(Clone, Copy, Default)]
 pub struct HostedRunOptions {
     /// Whether the conditions of links and disks at time zero apply to what the first turns send and write. Plans up to

@@ -49,7 +49,7 @@ fn run_scene(
 ) -> Result<RunOutput, UserError> {
     let mut scene = scene(scenario, request.seed, request.plan)?;
     let output = run_plan(world, request, branch, &mut *scene, sink);
-    match scene.private_hooks().and_then(|hooks| hooks.refusal()) {
+    match scene.refusal() {
         Some(why) => Err(refused(scenario, request.seed, &why)),
         None => Ok(output),
     }

@@ -21,7 +21,7 @@ use seedfast_boundary::{
 use seedfast_campaign::__private::{TimeScale, add_note};
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
 use seedfast_sim::__private::{
-    DeviceCopier, FailureRecord, NodeTraffic, OperatorWork, ProcessHost, RunFault, SceneHooks, StormThreshold,
+    DeviceCopier, FailureRecord, NodeTraffic, OperatorWork, ProcessHost, RunFault, StormThreshold,
 };
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::PlannedStrike;
@@ -222,10 +222,6 @@ impl Scene for ProtocolScene {
             self.running.judge_event(seen.at, seen.node, seen.bytes);
         }
         self.verdict_of_turns()
-    }
-
-    fn private_hooks(&mut self) -> Option<&mut dyn SceneHooks> {
-        Some(self)
     }
 
     fn needs_time_of_turns(&self) -> bool {
@@ -431,9 +427,7 @@ impl Scene for ProtocolScene {
     fn history(&self) -> String {
         self.clients.as_ref().map(|clients| clients.history()).unwrap_or_default()
     }
-}
 
-impl SceneHooks for ProtocolScene {
     fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {
         if kind == STEP { self.running.judges.borrow().specifications.describe(bytes) } else { None }
     }

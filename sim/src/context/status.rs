@@ -88,7 +88,7 @@ impl RunStatus {
             .into_iter()
             .find(|failures| failures.first().is_some_and(|first| first.violation() == *violation))
             .unwrap_or_else(|| vec![FailureRecord::of_sentence(&violation.invariant, &violation.what)]);
-        let context = scene.private_hooks().map(|hooks| hooks.failure_context()).unwrap_or_default();
+        let context = scene.failure_context();
         for failure in &mut failures {
             // It comes first, because a report cuts the last lines of a long remark.
             let end_of_line = failure.remark.find('\n').unwrap_or(failure.remark.len());

@@ -68,10 +68,7 @@ impl World {
         // The hooks of a scene were released with frozen faults.
         let released = strike.with_encoded_parts();
         let is_fault = !matches!(strike.effect, StrikeEffect::Action { .. } | StrikeEffect::Quiet { .. });
-        if (is_fault && !scene.begin_fault(self.cx.instant()))
-            || !scene.admits(&released)
-            || !scene.tolerates(&strike.clone().into())
-        {
+        if (is_fault && !scene.begin_fault(self.cx.instant())) || !scene.tolerates(&strike.clone().into()) {
             return;
         }
         let has_target = !matches!(

@@ -18,8 +18,7 @@ pub enum LinkHealth {
 impl World {
     #[cold]
     pub(super) fn report_links(&self, scene: &mut dyn Scene) {
-        let Some(hooks) = scene.private_hooks() else { return };
-        hooks.links_changed(&|from, to| {
+        scene.links_changed(&|from, to| {
             let from = usize::from(from.0);
             let sender = self.faults.node_condition(from);
             let is_down = !self.nodes[from].is_up() && self.nodes[from].incarnation() > 0;

@@ -7,7 +7,7 @@ use crate::cluster::run::scene::ProgramScene;
 use crate::kernel::ProgramEvent;
 use crate::platform::leave_nodes;
 use seedfast_boundary::{DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
-use seedfast_sim::__private::{FailureRecord, SceneHooks};
+use seedfast_sim::__private::{FailureRecord, LinkHealth};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Progress, Scenario, Scene, Seen,
@@ -63,8 +63,8 @@ impl Scene for ProgramsAsNodes {
         self.programs.link_latency(from, to)
     }
 
-    fn private_hooks(&mut self) -> Option<&mut dyn SceneHooks> {
-        self.programs.private_hooks()
+    fn links_changed(&mut self, health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {
+        self.programs.links_changed(health);
     }
 
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {

@@ -1,7 +1,6 @@
 //! One run of a cluster: a kernel as the process of each node, and the judges of what the programs log.
 
 mod failures;
-mod hooks;
 mod requests;
 
 use crate::FileSystem;
@@ -26,7 +25,9 @@ use seedfast_boundary::{
 };
 use seedfast_harness::judges::LogJudge;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{FailureRecord, FaultDescription, FaultExecutor, RunPlan, SceneHooks};
+use seedfast_sim::__private::{
+    FailureRecord, FaultDescription, FaultExecutor, LinkHealth, RunFault, RunPlan,
+};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
@@ -308,7 +309,8 @@ impl Scene for ProgramScene {
         !is_quiet
     }
 
-    fn admits(&self, strike: &PlannedStrike) -> bool {
+    fn tolerates(&mut self, fault: &RunFault) -> bool {
+        let Some(strike) = fault.strike() else { return true };
         !self.ending.is_in_epilogue() && self.steering.admits(strike, &self.progress)
     }
 
@@ -337,8 +339,8 @@ impl Scene for ProgramScene {
         self.steering.latencies.get(&(from.0, to.0)).copied().unwrap_or_default()
     }
 
-    fn private_hooks(&mut self) -> Option<&mut dyn SceneHooks> {
-        Some(self)
+    fn links_changed(&mut self, health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {
+        self.progress.links.update(self.kernels.len() as u8, health);
     }
 
     fn postpone_heal(&mut self, at: Instant) -> Option<Instant> {
