@@ -20,6 +20,7 @@ use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use crate::deadlines::Deadlines;
 use crate::paxos_scene::least_capacity;
 use crate::workload::Workload;
+use seedfast_core::id::MAX_NODES;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::{Incarnation, Instant, NodeId, PeerSet};
 use seedfast_sim::schedule::{Fault, Impairment, Schedule, Target};
@@ -113,6 +114,7 @@ impl Judge {
     /// # Errors
     /// The first invariant that the step violates.
     pub fn see(&mut self, by: By, step: &ProtocolStep<'_>) -> Verdict {
+        self.liveness.unformed = self.liveness.unformed.without(by.node);
         match step {
             ProtocolStep::Prepare { .. } => {
                 self.amnesia.see(by, step)?;
@@ -337,7 +339,7 @@ impl Judge {
 
     /// Configures the judge for servers that serve only after all founders have met.
     pub(crate) fn await_forming(&mut self) {
-        self.liveness.is_forming = true;
+        self.liveness.unformed = PeerSet::first(MAX_NODES);
     }
 
     /// Records that faults have ended.

@@ -52,9 +52,8 @@ pub struct Liveness {
     quiet: Option<Instant>,
     /// Whether damage may strike any number of nodes, so that no response is required.
     pub(crate) no_node_spared: bool,
-    /// Whether the nodes are servers that serve only after all founders have met, and none has applied a slot yet. The
-    /// forming itself is not observed.
-    pub(super) is_forming: bool,
+    /// The servers that may still wait for all founders to meet. One runs its replica only once it has formed.
+    pub(super) unformed: PeerSet,
 }
 
 impl Liveness {
@@ -72,7 +71,7 @@ impl Liveness {
             satisfied: None,
             quiet: None,
             no_node_spared: false,
-            is_forming: false,
+            unformed: PeerSet::EMPTY,
         }
     }
 
@@ -161,7 +160,10 @@ impl Liveness {
     /// Whether liveness is required at all: a quorum must be left that neither damage nor impairments affect.
     pub fn is_required(&self, amnesia: &Amnesia) -> bool {
         let has_quorum = |voters: &PeerSet| self.has_quorum(*voters, amnesia);
-        let lacks_founder = self.is_forming && !self.impaired_nodes().is_empty();
+        // One formed server that the others reach suffices for them to form.
+        let impaired = self.impaired_nodes();
+        let lacks_founder =
+            !impaired.is_empty() && self.members.and_not(impaired).and_not(self.unformed).is_empty();
         !self.no_node_spared
             && !lacks_founder
             && has_quorum(&self.voters)
@@ -251,8 +253,6 @@ impl Liveness {
         applied: &StablePrefix,
         amnesia: &Amnesia,
     ) -> Verdict {
-        self.is_forming =
-            self.is_forming && (0..self.nodes.len()).all(|node| applied.applied(node).is_none());
         let (Some(healed), None) = (self.healed, self.satisfied) else {
             return Ok(());
         };
