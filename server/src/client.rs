@@ -11,7 +11,7 @@ use seedfast_kv::native::client::{ClientAction, ClientState};
 pub use seedfast_kv::native::client::{Failed, FailureReason, Patience};
 use seedfast_kv::native::frame::{put_request, take_answer};
 use seedfast_node::__private::access::{send_password, spellings};
-use seedfast_runtime::__private::identity::{
+use seedfast_node::__private::lineage::{
     ClusterLineage, FollowedLineage, LineageAdmission, LineageRelation, latest_generation,
 };
 use std::io::{self, Read};

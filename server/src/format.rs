@@ -13,7 +13,7 @@ use seedfast_core::paxos::{FIRST_VERSION, NEWEST_VERSION};
 use seedfast_core::{Geometry, GroupId};
 use seedfast_kv::shipped::{SMALLEST, layout};
 use seedfast_node::__private::history;
-use seedfast_runtime::__private::identity::{ClusterLineage, IdentityRecord};
+use seedfast_node::__private::lineage::{ClusterLineage, IdentityRecord};
 use std::path::Path;
 
 pub(crate) use seedfast_kv::shipped::{config, limits};

@@ -5,9 +5,9 @@
 
 use crate::security::SecureRuntime;
 use seedfast_core::client::{Response, Status};
-use seedfast_runtime::__private::HostResponder;
-use seedfast_runtime::__private::frame::FramedRequest;
-use seedfast_runtime::__private::identity::{ClusterLineage, IdentityGuard, RestoreIntent};
+use seedfast_node::__private::FramedRequest;
+use seedfast_node::__private::HostResponder;
+use seedfast_node::__private::lineage::{ClusterLineage, IdentityGuard, RestoreIntent};
 use std::cell::Cell;
 use std::rc::Rc;
 

@@ -64,7 +64,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("kv", "core runtime"),
     ("runtime-real", "runtime boundary"),
     ("node", "runtime-real runtime boundary"),
-    ("server", "node kv runtime-real runtime help core"),
+    ("server", "node kv runtime-real help core"),
     ("protocol", "replay campaign harness runtime-sim sim node help runtime-real runtime typed boundary"),
     ("example-bank", "server core"),
     ("example-causal", "protocol"),

@@ -18,7 +18,7 @@ use seedfast_core::runtime::clients::Clients;
 use seedfast_core::{Duration, NodeId};
 use seedfast_kv::server::RespService;
 use seedfast_node::__private::file_writer::FileWriter;
-use seedfast_runtime::__private::identity::IdentityGuard;
+use seedfast_node::__private::lineage::IdentityGuard;
 use seedfast_runtime_real::RealRuntime;
 use std::cell::Cell;
 use std::future::poll_fn;

@@ -10,7 +10,7 @@ use seedfast_core::journal::survey;
 use seedfast_core::transport::JournalId;
 use seedfast_core::{Geometry, PeerSet, Range};
 use seedfast_node::__private::history::seconds_now;
-use seedfast_runtime::__private::identity::{ClusterLineage, IdentityRecord, PlannedRestore, RestoreIntent};
+use seedfast_node::__private::lineage::{ClusterLineage, IdentityRecord, PlannedRestore, RestoreIntent};
 
 /// Returns the first record of the directory with this identity. A replacement has no intent, and stays in the generation
 /// of its backups.

@@ -25,8 +25,8 @@ use seedfast_core::paxos::{Ballot, commands_of};
 use seedfast_core::storage::Failure;
 use seedfast_core::{GroupId, Range, Step};
 use seedfast_node::__private::history::create as create_record;
+use seedfast_node::__private::lineage::RestoreIntent;
 use seedfast_node::__private::recovery::{IntentFlags, with_age};
-use seedfast_runtime::__private::identity::RestoreIntent;
 use std::fs::OpenOptions;
 use std::path::Path;
 
