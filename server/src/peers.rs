@@ -65,17 +65,14 @@ async fn read(
 /// Returns the log message for a refused connection of a peer.
 pub(crate) fn refused(why: Refused, identity: &DirectoryIdentity) -> String {
     match why {
-        Refused::Version { theirs: (_, 1), .. } => {
-            "the peer runs release 0.1.0, which cannot run in one cluster with this build: stop all replicas, then start \
-             all with this build"
-                .into()
-        }
-        Refused::Cluster(cluster) if cluster == identity.clone().with_legacy(!identity.legacy).cluster => format!(
-            "the peer belongs to cluster {:032x}, and only {} belongs to one that release 0.1.0 created: a replacement in \
+        Refused::Cluster(cluster) if cluster == identity.clone().with_legacy(!identity.legacy).cluster => {
+            format!(
+                "the peer belongs to cluster {:032x}, and only {} belongs to one that release 0.1.0 created: a replacement in \
              such a cluster has to be formatted with --legacy",
-            cluster.0,
-            if identity.legacy { "this replica" } else { "the peer" }
-        ),
+                cluster.0,
+                if identity.legacy { "this replica" } else { "the peer" }
+            )
+        }
         // The ID of a cluster follows from these values.
         Refused::Cluster(cluster) => format!(
             "the peer belongs to cluster {:032x} and this replica to {:032x}: either its address is wrong, or it was \

@@ -5,7 +5,6 @@ use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Config;
-use seedfast_core::paxos::wire::newest_of;
 use seedfast_core::process::Room;
 use seedfast_core::recording::__private::encode_header;
 use seedfast_core::runtime::drive::{DriveEnd, Tap};
@@ -81,8 +80,8 @@ impl RecordedReplica {
     }
 }
 
-impl RecordedReplica {
-    fn recorded_turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+impl Process for RecordedReplica {
+    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         let (is_last, earlier) = (matches!(input, Input::EndOfBurst), out.outputs().len());
         self.recorder.iter_mut().for_each(|recorder| recorder.input(now, &input));
         self.shared.turn(now, input, out);
@@ -98,20 +97,6 @@ impl RecordedReplica {
                 recorder.end_recovery();
             }
             recorder.burst();
-        }
-    }
-}
-
-impl Process for RecordedReplica {
-    fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        let sender = match &input {
-            Input::Receive { from, frame, .. } => Some((*from, newest_of(frame))),
-            _ => None,
-        };
-        self.recorded_turn(now, input, out);
-        // This is not recorded, because a replay has no transport.
-        if let Some((peer, newest)) = sender {
-            self.shared.check_peer(peer, newest, out);
         }
     }
 

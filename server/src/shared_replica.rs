@@ -7,7 +7,7 @@ use crate::roster::{self, Roster};
 use crate::unfinished::GroupProgress;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{ClockStatus, Members, QuarantineCause, Replica, ReplicaProgress, ReplicaStatus};
-use seedfast_core::{Duration, GroupId, Input, Instant, NodeId, Now, Outbox, PeerSet, Process};
+use seedfast_core::{Duration, GroupId, Input, Instant, NodeId, Now, Outbox, Process};
 use seedfast_kv::__private::withdraw_group;
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
@@ -170,11 +170,7 @@ impl SharedReplica {
     pub(crate) fn check_peers(&self) -> Result<(), String> {
         let replica = self.get();
         let Some(members) = replica.members() else { return Ok(()) };
-        // Under an older leader, no comparison may come that shows the end of a repair.
-        let stateless = match replica.leader().and_then(|leader| replica.version_of(leader)) {
-            Some(..4) => PeerSet::EMPTY,
-            _ => replica.stateless_peers(),
-        };
+        let stateless = replica.stateless_peers();
         let running = self.0.roster.mesh.connected_peers().with(self.0.service.settings().node);
         readiness::check_peers(members.voters, running, stateless).map_err(|why| self.labelled(&why))
     }
@@ -187,20 +183,6 @@ impl SharedReplica {
         self.get()
             .quarantine()
             .map_or(Ok(()), |cause| Err(readiness::quarantined(cause, self.repairs().obstacle.as_deref())))
-    }
-
-    /// Halts if this replica has refused a command that `peer` executes. Their states would differ, and release 0.1.2
-    /// compares no digests. `newest` is the version of groups that the last frame of `peer` states.
-    pub(crate) fn check_peer(&self, peer: NodeId, newest: u8, out: &mut Outbox) {
-        let Some(slot) = self.get().first_refused_slot() else { return };
-        // Release 0.1.2 is the only one that has version 3 of groups and lacks version 3 of the transport.
-        if newest == 3 && self.0.roster.mesh.transport_version(peer) == Some(2) {
-            out.halt(&format!(
-                "slot {slot} has a command that was refused, and that replica {} executes because it runs release 0.1.2: \
-                 start 0.1.2 here too, take a snapshot on every replica (SEEDFAST SNAPSHOT), then start this one again",
-                peer.0
-            ));
-        }
     }
 
     /// Measures how far the replica is behind, once it has read its journal.

@@ -12,7 +12,7 @@
 //!
 //! Release 0.1.2 also executed a command of the first kind, when it started from such a log or got the command from a
 //! peer. A journal [shows](EarlierReplays) that an earlier release restarted, or that another leader accepted commands
-//! afterwards, but not which release that was. The server also stops if a peer still runs 0.1.2.
+//! afterwards, but not which release that was.
 
 use super::Slot;
 use super::acceptor::Acceptor;

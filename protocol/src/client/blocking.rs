@@ -167,9 +167,9 @@ impl NodeDialer<BlockingRuntime> {
         &self,
         address: &str,
         timeout: Duration,
-    ) -> Result<(NodeId, Option<NodeIntroduction>), ConnectFailure> {
-        let connection = block_on(self.open(address, self.runtime.now() + timeout.into()))?;
-        Ok((connection.node, connection.introduction))
+    ) -> Result<(NodeId, NodeIntroduction), ConnectFailure> {
+        let (connection, introduction) = block_on(self.open(address, self.runtime.now() + timeout.into()))?;
+        Ok((connection.node, introduction))
     }
 }
 

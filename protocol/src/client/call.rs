@@ -347,30 +347,17 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
             return Ok(connection);
         }
         let slot = self.core.routes().make_room(&self.core.dialer.budget);
-        let mut connection = self.core.dialer.open(address, deadline).await?;
+        let (mut connection, found) = self.core.dialer.open(address, deadline).await?;
         connection.slot = slot;
         let node = connection.node;
-        match connection.introduction.take() {
-            // A node that has taken over the address still leads to the members.
-            Some(found) if node == expected || found.client_book().is_some() => {
-                let needs_subscription = found.book.is_none() && found.lineage != ClusterLineage::unstated();
-                connection.restores = self.admit(&SurveyReply { expected, node, found }, deadline).await?;
-                if needs_subscription {
-                    // The response is an introduction, which is taken whenever it arrives.
-                    connection.send(SUBSCRIBE, deadline).await?;
-                }
+        // A node that has taken over the address still leads to the members.
+        if node == expected || found.client_book().is_some() {
+            let needs_subscription = found.book.is_none() && found.lineage != ClusterLineage::unstated();
+            connection.restores = self.admit(&SurveyReply { expected, node, found }, deadline).await?;
+            if needs_subscription {
+                // The response is an introduction, which is taken whenever it arrives.
+                connection.send(SUBSCRIBE, deadline).await?;
             }
-            None if matches!(self.core.routes().expected, ExpectedCluster::Named(_)) => {
-                return Err(ConnectFailure::Rejected(
-                    "it runs Seedfast 0.1.5, which states no name: upgrade it".into(),
-                ));
-            }
-            None => {
-                let mut routes = self.core.routes();
-                check_admission(routes.admit(&ClusterLineage::unstated()))?;
-                connection.restores = routes.lineage.restores();
-            }
-            Some(_) => {}
         }
         if node != expected {
             return Err(ConnectFailure::Rejected(format!(

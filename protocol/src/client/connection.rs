@@ -41,7 +41,7 @@ pub(super) struct NodeConnection<T: ClientRuntime> {
     pub(super) node: NodeId,
     /// The number of restores that the client had followed when it admitted the node.
     pub(super) restores: usize,
-    /// The latest introduction, until the client takes it. A node of 0.1.5 sends none.
+    /// The latest introduction, until the client takes it.
     pub(super) introduction: Option<NodeIntroduction>,
     /// Why the node has stopped running its protocol since it was admitted.
     pub(super) obstacle: Option<String>,
@@ -50,6 +50,9 @@ pub(super) struct NodeConnection<T: ClientRuntime> {
     pub(super) sequence: u64,
     last_used: Instant,
 }
+
+pub(crate) const TOO_OLD: &str =
+    "it was built with a release before Seedfast 0.1.7: upgrade all nodes to 0.1.7 first";
 
 pub(crate) enum ConnectFailure {
     Unreachable(String),
@@ -78,7 +81,7 @@ impl<T: ClientRuntime> NodeDialer<T> {
         &self,
         address: &str,
         deadline: Instant,
-    ) -> Result<NodeConnection<T>, ConnectFailure> {
+    ) -> Result<(NodeConnection<T>, NodeIntroduction), ConnectFailure> {
         let rejected = |why: &str| ConnectFailure::Rejected(why.to_owned());
         let mut passwords = spellings(&self.access).iter();
         let mut connection = loop {
@@ -101,11 +104,12 @@ impl<T: ClientRuntime> NodeDialer<T> {
         };
         connection.send(INTRODUCE, deadline).await?;
         let response = connection.receive_frame(deadline).await?;
-        connection.introduction = NodeIntroduction::decode(&response);
-        if connection.introduction.is_none() && response != MALFORMED_REQUEST {
-            return Err(rejected("its introduction has an unknown format: use a newer client"));
+        if response == MALFORMED_REQUEST {
+            return Err(rejected(TOO_OLD));
         }
-        Ok(connection)
+        let introduction = NodeIntroduction::decode(&response)
+            .ok_or_else(|| rejected("its introduction has an unknown format: use a newer client"))?;
+        Ok((connection, introduction))
     }
 
     /// Returns a connection after its greeting, and whether it needs a password.
@@ -193,7 +197,7 @@ pub(crate) struct SurveyQuery<T> {
 impl<T: ClientRuntime> SurveyQuery<T> {
     pub(crate) async fn run(self) {
         let opened = self.dialer.open(&self.address, self.deadline).await;
-        if let Ok(NodeConnection { node, introduction: Some(found), .. }) = opened {
+        if let Ok((NodeConnection { node, .. }, found)) = opened {
             let _ = self.replies.send(SurveyReply { expected: self.expected, node, found });
         }
     }

@@ -28,7 +28,7 @@ pub(crate) use socket::ClientRuntime;
 #[cfg(feature = "serve")]
 pub(crate) use {
     blocking::BlockingRuntime,
-    connection::{ConnectFailure, SurveyReply},
+    connection::{ConnectFailure, SurveyReply, TOO_OLD},
     identity::{latest_node, listed_cluster},
     status::ask_for_status,
 };

@@ -18,10 +18,8 @@ pub(crate) fn ask_for_status<Report: DeserializeOwned>(
 ) -> Result<(NodeIntroduction, Report), String> {
     let deadline = BlockingRuntime.now() + timeout.into();
     let dialer = NodeDialer::new(BlockingRuntime, protocol, access.clone());
-    let mut connection = block_on(dialer.open(&member.clients.to_string(), deadline))
+    let (mut connection, introduction) = block_on(dialer.open(&member.clients.to_string(), deadline))
         .map_err(|(ConnectFailure::Unreachable(why) | ConnectFailure::Rejected(why))| why)?;
-    let introduction =
-        connection.introduction.take().ok_or("it runs, but Seedfast 0.1.5 reports no status: upgrade it")?;
     let response =
         block_on(connection.send(STATUS, deadline)).and_then(|()| block_on(connection.receive(deadline)));
     let report = serde_json::from_slice(&response.map_err(|error| describe(&error))?)

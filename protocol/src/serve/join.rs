@@ -7,7 +7,7 @@ use super::addresses::check_declared;
 use super::data::{InitialState, JoinedNode, NodeIdentity};
 use super::members;
 use super::options::FormatNodeArgs;
-use crate::client::{BlockingRuntime, ConnectFailure, NodeDialer};
+use crate::client::{BlockingRuntime, ConnectFailure, NodeDialer, TOO_OLD};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::retry::ATTEMPT_TIMEOUT;
 use crate::stack::introduction::NodeIntroduction;
@@ -66,11 +66,14 @@ impl JoinArgs {
             let (mut reasons, mut may_recover) = (Vec::new(), false);
             for contact in self.join.iter().chain(&self.rejoin) {
                 let why = match dialer.ask(&contact.to_string(), self.timeout.min(ATTEMPT_TIMEOUT.into())) {
-                    Ok((_, Some(NodeIntroduction { obstacle: Some(why), lineage, .. }))) => {
+                    Ok((_, NodeIntroduction { obstacle: Some(why), lineage, .. })) => {
                         may_recover |= !lineage.is_formed;
                         why
                     }
-                    Ok((_, Some(introduction))) if introduction.book.is_some() => return Ok(introduction),
+                    Ok((_, introduction)) if introduction.lineage == ClusterLineage::unstated() => {
+                        TOO_OLD.to_owned()
+                    }
+                    Ok((_, introduction)) if introduction.book.is_some() => return Ok(introduction),
                     Ok(_) => "its build has fixed members: upgrade all nodes first".to_owned(),
                     Err(ConnectFailure::Rejected(why)) => why,
                     Err(ConnectFailure::Unreachable(why)) => {
@@ -116,7 +119,7 @@ pub(super) fn prepare(
     let new = member_at(*id, &address);
     for known in book.entries.iter().filter_map(|(node, entry)| member_at(*node, &entry.address)) {
         if (known.node == *id || new.as_ref().is_some_and(|new| new.shares_address(&known)))
-            && let Ok((node, Some(other))) = dialer.ask(&known.clients.to_string(), ATTEMPT_TIMEOUT.into())
+            && let Ok((node, other)) = dialer.ask(&known.clients.to_string(), ATTEMPT_TIMEOUT.into())
             && (node, other.cluster) == (known.node, found.cluster)
             && found.lineage.relation(&other.lineage) == LineageRelation::Same
         {
@@ -144,9 +147,7 @@ pub(super) fn prepare(
     }
     identity.joined = Some(JoinedNode { origin, address: address.clone() });
     book.enter(*id, &address, identity.journal());
-    // A node of 0.1.6 states no serials. They are in its book, from which the new node forms.
-    let is_formed = found.lineage.is_formed && !found.lineage.serials.0.is_empty();
-    let record = IdentityRecord::new(ClusterLineage { is_formed, ..found.lineage }, PeerSet::EMPTY);
+    let record = IdentityRecord::new(found.lineage, PeerSet::EMPTY);
     Ok((identity, InitialState { book: Some(book), record }))
 }
 

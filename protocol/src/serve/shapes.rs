@@ -1,7 +1,7 @@
 //! Refuses the data and the peers whose types a node could misread.
 //!
 //! The file `types` of a data directory has the shapes of what its log stores (`protocol/tests/fixtures/types-1`). Peers
-//! begin each connection with the shape of their messages, which a node of 0.1.5 discards as a damaged message.
+//! begin each connection with the shape of their messages.
 
 use super::fixed::FixedValues;
 use crate::definition::ProtocolDefinition;
@@ -12,12 +12,12 @@ use seedfast_node::__private::security::SecureRuntime;
 use seedfast_runtime::__private::check_announcements;
 use seedfast_runtime::transport::Mesh;
 use seedfast_typed::__private::TypeShapes;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 use std::{fs, io};
-use tracing::{info, warn};
+use tracing::warn;
 
 pub(super) const FILE: &str = "types";
 const FORMAT: IdentityFormat = IdentityFormat { title: "seedfast types", owner: "this program", newest: 1 };
@@ -49,21 +49,15 @@ pub(super) fn check_peers(
     warn_if_untraceable(&shapes);
     mesh.announce(&format!("{ANNOUNCEMENT}{}{fixed}{shapes}", if is_ordered { ORDERED } else { "" }));
     let differences = PeerDifferences::default();
-    let (refused, has_noticed) = (differences.clone(), Cell::new(false));
-    let check = move |peer: NodeId, text: Option<&str>| {
+    let refused = differences.clone();
+    let check = move |peer: NodeId, text: &str| {
         refused.borrow_mut().remove(&peer);
-        if text.is_some_and(|text| text.contains(ORDERED)) != is_ordered {
+        if text.contains(ORDERED) != is_ordered {
             let verb = if is_ordered { "lacks" } else { "has" };
             let why = format!("{verb} `ordered_links`, unlike this node: run builds that agree on all nodes");
             refused.borrow_mut().insert(peer, why);
             return false;
         }
-        let Some(text) = text else {
-            if !has_noticed.replace(true) {
-                info!(peer = peer.0, "a peer was built with Seedfast 0.1.5, so its types cannot be checked");
-            }
-            return true;
-        };
         if let Err(why) = fixed.check_peer(text) {
             refused.borrow_mut().insert(peer, why);
             return false;

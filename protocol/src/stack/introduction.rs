@@ -1,7 +1,7 @@
 //! What a node states about itself when a client asks, after the greeting and the password.
 //!
 //! `protocol/tests/fixtures/introduction-1` shows the text: a title, fields, an empty line, and the shapes of requests
-//! and responses. Asking is optional. A node of 0.1.5 responds as to any malformed request.
+//! and responses. Asking is optional.
 
 use super::book::ClusterBook;
 use super::members::{address_of, member_at};

@@ -30,8 +30,7 @@ const _: () = {
 
 /// The request with which a client asks a node to introduce itself. It has no checksum, so it is no value of any type.
 pub(crate) const INTRODUCE: &[u8] = b"introduce yourself";
-/// Like [`INTRODUCE`], but a node with fixed members then also sends each later introduction. Clients of 0.1.6 need not
-/// expect those from it.
+/// Like [`INTRODUCE`], but a node with fixed members then also sends each later introduction.
 pub(crate) const SUBSCRIBE: &[u8] = b"report each change";
 /// The request for a node's report in JSON.
 pub(crate) const STATUS: &[u8] = b"report your status";

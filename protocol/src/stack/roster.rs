@@ -123,7 +123,7 @@ impl<R: Runtime> NodeRoster<R> {
     fn schedule_exchange(&self, peer: NodeId) {
         let SharedRoster { runtime, book, due, busy, .. } = &*self.0;
         let book = book.borrow();
-        // Founders that are as they were formatted have nothing to exchange, and some of them may still run 0.1.5.
+        // Founders that are as they were formatted have nothing to exchange.
         if book.version == 0 && book.entries.values().all(|entry| entry.version == 0) {
             return;
         }

@@ -26,8 +26,7 @@ use super::book::ClusterBook;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, NodeId, PeerSet};
 use seedfast_runtime::__private::identity::{
-    ClusterLineage, GuardedNode, IdentityClaim, IdentityGuard, IdentityRecord, LineageRelation, RecordStore,
-    line,
+    GuardedNode, IdentityClaim, IdentityGuard, IdentityRecord, LineageRelation, RecordStore, line,
 };
 use seedfast_runtime::__private::{
     MeshControl, PeerScreen, PeerVerdict, PositionSink, ScreenedPeer, screen_peers, supersedes,
@@ -262,36 +261,6 @@ impl<R: Runtime> NodeScreen<R> {
         // The members are taken together with the journals with which they were added.
         self.roster.merge_book(book);
     }
-
-    /// Decides on a node of 0.1.6 or earlier, which states only the two journals.
-    fn judge_without_claim(&self, peer: &ScreenedPeer<'_>) -> PeerVerdict {
-        let node = peer.hello.from;
-        let own = self.guard.lineage();
-        if peer.hello.cluster != self.cluster {
-            return PeerVerdict::Accept;
-        }
-        if own.generation.is_some() {
-            return self.guard.refuse_generation(node, None, &ClusterLineage::unstated());
-        }
-        if fits(self.journal, peer.journals.recorded) {
-            if self.founders.contains(node) {
-                self.mesh.set_journal(node, peer.journals.own);
-            }
-            if fits(peer.journals.own, self.mesh.journal_of(node)) {
-                self.guard.merge(node, &IdentityClaim::unstated());
-            }
-            return self.guard.judge(node, &IdentityClaim::unstated());
-        }
-        if !own.is_formed {
-            PeerVerdict::Accept
-        } else if !self.roster.members().contains(node) {
-            PeerVerdict::Ignore
-        } else if fits(peer.journals.own, self.mesh.journal_of(node)) {
-            PeerVerdict::Accept
-        } else {
-            self.guard.refuse_generation(node, None, &ClusterLineage::unstated())
-        }
-    }
 }
 
 impl<R: Runtime> PeerScreen for NodeScreen<R> {
@@ -322,8 +291,7 @@ impl<R: Runtime> PeerScreen for NodeScreen<R> {
     }
 
     fn judge(&self, peer: &ScreenedPeer<'_>) -> PeerVerdict {
-        let Some(text) = peer.claim else { return self.judge_without_claim(peer) };
-        match NodeClaim::parse(text) {
+        match NodeClaim::parse(peer.claim) {
             Some(claim) if claim.cluster == self.cluster => self.judge_claim(peer, &claim),
             None if peer.hello.cluster == self.guard.lineage().transport_id(self.cluster) => {
                 let NodeId(node) = peer.hello.from;

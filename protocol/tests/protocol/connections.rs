@@ -23,6 +23,15 @@ pub(crate) fn send(port: u16, bytes: &[u8]) -> TcpStream {
     stream
 }
 
+/// Returns the claim that follows a node's greeting of `skipped` bytes, with its length and its checksum.
+fn read_claim(stream: &mut TcpStream, skipped: usize) -> Vec<u8> {
+    let mut bytes = vec![0; skipped + 12];
+    stream.read_exact(&mut bytes).unwrap();
+    let mut body = vec![0; u32::from_le_bytes(bytes[skipped..][..4].try_into().unwrap()) as usize];
+    stream.read_exact(&mut body).unwrap();
+    [&bytes[skipped..], &body].concat()
+}
+
 pub(crate) fn framed(requests: &[Request]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (request, sequence) in requests.iter().zip(1..) {
@@ -106,7 +115,7 @@ fn responses_may_come_out_of_order_twice_or_never() {
 #[test]
 fn a_node_survives_malformed_frames_of_clients_and_peers() {
     let site = Site::new();
-    let _node = site.serve(0, "--client-timeout 200ms");
+    let node = site.serve(0, "--client-timeout 200ms");
     let request = framed(&[Request::Halt]);
     for bytes in
         [&[255; 4][..], &[0; 4], b"GET / HTTP/1.1\r\n\r\n", &request[..2], &request[..request.len() - 1]]
@@ -120,11 +129,24 @@ fn a_node_survives_malformed_frames_of_clients_and_peers() {
 
     let identity = fs::read_to_string(site.path("tally-data/node-0/identity")).unwrap();
     let cluster = ClusterId(u128::from_str_radix(field(&identity, "cluster").unwrap(), 16).unwrap());
-    let from_peer = |node, frames: &[&[u8]]| {
+    let greeting = |hello: Hello| {
         let mut bytes = Vec::new();
-        Hello::new(cluster, NodeId(node), NodeId(0), 1 << 20).encode(&mut bytes);
+        hello.encode(&mut bytes);
         let own = JournalId { serial: 7, origin: DeviceOrigin::Founding };
         Journals { own, recorded: None, is_removed: false }.encode(&mut bytes);
+        bytes
+    };
+    let hello = |node| Hello::new(cluster, NodeId(node), NodeId(0), 1 << 20);
+    assert_closed(send(site.port, &greeting(hello(1))));
+    node.prints("upgrade all nodes to 0.1.7 first");
+
+    // As a node of 0.1.7, which confirms no claim. It states the claim that it receives.
+    let greeting = |node| greeting(Hello { versions: (4, 2), ..hello(node) });
+    let claim = read_claim(&mut send(site.port, &greeting(1)), greeting(1).len());
+    let from_peer = |node, frames: &[&[u8]]| {
+        let mut bytes = [greeting(node), claim.clone()].concat();
+        let types = b"# seedfast types, format 1\n";
+        Seal::new(cluster, NodeId(node)).encode(Kind(u8::MAX), GroupId(0), types, &mut bytes);
         for frame in frames {
             Seal::new(cluster, NodeId(node)).encode(Kind(0), GroupId(0), frame, &mut bytes);
         }
@@ -136,8 +158,9 @@ fn a_node_survives_malformed_frames_of_clients_and_peers() {
     }
     assert_closed(send(site.port, &[7; 200]));
     assert_closed(send(site.port, &[from_peer(1, &[]), vec![7; 200]].concat()));
-    assert_closed(send(site.port, &from_peer(1, &[&vec![0; 2 << 20]])[..200]));
-    let _half = send(site.port, &from_peer(1, &[&[0; 500]])[..200]);
+    let part = from_peer(1, &[]).len() + 100;
+    assert_closed(send(site.port, &from_peer(1, &[&vec![0; 2 << 20]])[..part]));
+    let _half = send(site.port, &from_peer(1, &[&[0; 500]])[..part]);
     let mut streams = Vec::new();
     let senders = wait_for("the valid message", || {
         streams.push(send(site.port, &from_peer(2, &[b"", b"garbage", &message])));

@@ -58,7 +58,7 @@ impl PeerScreen for ReplicaScreen {
 
     fn judge(&self, peer: &ScreenedPeer<'_>) -> PeerVerdict {
         let node = peer.hello.from;
-        let claim = peer.claim.and_then(IdentityClaim::parse).unwrap_or_else(IdentityClaim::unstated);
+        let claim = IdentityClaim::parse(peer.claim).unwrap_or_else(IdentityClaim::unstated);
         let own = self.guard.lineage();
         if peer.hello.cluster != self.cluster {
             // The transport refuses any other cluster for its id.
@@ -71,7 +71,7 @@ impl PeerScreen for ReplicaScreen {
             };
         }
         if !self.journal.may_follow(peer.journals.recorded) {
-            if own.is_formed && peer.claim.is_some_and(|claim| self.is_stranger(claim)) {
+            if own.is_formed && self.is_stranger(peer.claim) {
                 return PeerVerdict::Refuse(format!(
                     "replica {} is refused, because it belongs to another installation that has had this address: check \
                      which of the two the clients use",

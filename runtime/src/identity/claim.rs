@@ -32,7 +32,7 @@ pub struct IdentityClaim {
 }
 
 impl IdentityClaim {
-    /// Returns the claim of a node whose release states none.
+    /// Returns the claim of a replica of release 0.1.7, which states only journals.
     pub fn unstated() -> Self {
         IdentityClaim {
             lineage: ClusterLineage::unstated(),

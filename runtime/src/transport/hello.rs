@@ -7,12 +7,8 @@
 //! Numbers are little-endian. This layout is the same in every version, so that two nodes without a common version can
 //! still report this. No group is named, because one connection carries all of them.
 //!
-//! Since version 2, [`Journals`](super::Journals) follow immediately in both directions. Version 1 is refused: its
-//! nodes do not identify their journal, so a reformatted one would go undetected.
-//!
-//! Version 3 has the same bytes. It states that the sender keeps refused commands refused, as releases do since 0.1.3.
-//! Version 4 adds claims (`mesh::claims`), and version 5 their confirmation and the positions in headers. Only a mesh that
-//! screens its peers states them.
+//! Since version 2, [`Journals`](super::Journals) follow immediately in both directions. Version 3 has the same bytes.
+//! Version 4 adds claims (`mesh::claims`), and version 5 their confirmation and the positions in headers.
 
 use super::Refused;
 use crate::checksum::xxh3_64_with_seed;
@@ -22,10 +18,12 @@ use alloc::vec::Vec;
 
 /// Length of a hello in bytes.
 pub const HELLO: usize = 48;
-/// The newest version of the transport that every mesh of this build supports.
-pub const VERSION: u16 = 3;
-/// The oldest version of the transport that this build supports.
-pub const OLDEST: u16 = 2;
+/// The newest version of the transport.
+pub const VERSION: u16 = 5;
+/// The oldest version that a server accepts, which is that of release 0.1.7.
+pub const OLDEST: u16 = 4;
+/// The versions that have no claims. A simulated node without a screen states them, so stored traces contain them.
+const WITHOUT_CLAIMS: (u16, u16) = (3, 2);
 
 const MAGIC: &[u8; 8] = b"SEEDFAST";
 const SEED: u64 = 0x5eed_fa57_0000_0001;
@@ -46,9 +44,15 @@ pub struct Hello {
 }
 
 impl Hello {
-    /// The hello of this build.
+    /// The hello of a mesh that does not screen its peers.
     pub fn new(cluster: ClusterId, from: NodeId, to: NodeId, frame_limit: u32) -> Self {
-        Hello { versions: (VERSION, OLDEST), cluster, from, to, frame_limit }
+        Hello { versions: WITHOUT_CLAIMS, cluster, from, to, frame_limit }
+    }
+
+    /// Returns this hello as a server sends it.
+    #[must_use]
+    pub fn with_claims(self) -> Self {
+        Hello { versions: (VERSION, OLDEST), ..self }
     }
 
     /// Appends the encoding of [`HELLO`] bytes.
@@ -152,15 +156,15 @@ mod tests {
 
     #[test]
     fn a_hello_is_accepted_only_from_the_expected_peer() {
-        let mine = hello();
+        let mine = hello().with_claims();
         let theirs = Hello { from: mine.to, to: mine.from, ..mine };
         assert_eq!(mine.agree(&theirs), Ok(VERSION));
         let cases = [
             (Hello { cluster: ClusterId(9), ..theirs }, Refused::Cluster(ClusterId(9))),
             (Hello { to: NodeId(7), ..theirs }, Refused::Node { expected: NodeId(1), found: NodeId(7) }),
             (Hello { from: NodeId(7), ..theirs }, Refused::Node { expected: NodeId(2), found: NodeId(7) }),
-            (Hello { versions: (9, 5), ..theirs }, Refused::Version { theirs: (5, 9), ours: (2, 3) }),
-            (Hello { versions: (1, 1), ..theirs }, Refused::Version { theirs: (1, 1), ours: (2, 3) }),
+            (Hello { versions: (9, 6), ..theirs }, Refused::Version { theirs: (6, 9), ours: (4, 5) }),
+            (Hello { versions: (3, 2), ..theirs }, Refused::Version { theirs: (2, 3), ours: (4, 5) }),
         ];
         for (theirs, why) in cases {
             assert_eq!(mine.agree(&theirs), Err(why));
@@ -169,10 +173,10 @@ mod tests {
 
     #[test]
     fn the_highest_version_that_both_builds_support_is_used() {
-        let mine = hello();
+        let mine = hello().with_claims();
         let theirs = Hello { from: mine.to, to: mine.from, versions: (VERSION + 1, OLDEST), ..mine };
         assert_eq!(mine.agree(&theirs), Ok(VERSION));
         assert_eq!(theirs.agree(&mine), Ok(VERSION));
-        assert_eq!(mine.agree(&Hello { versions: (2, 2), ..theirs }), Ok(2));
+        assert_eq!(mine.agree(&Hello { versions: (4, 2), ..theirs }), Ok(4));
     }
 }

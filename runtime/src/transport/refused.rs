@@ -1,6 +1,7 @@
 //! Why a connection between replicas is refused or ended.
 
 use super::JournalId;
+use super::OLDEST;
 use crate::id::{ClusterId, NodeId};
 use core::fmt;
 
@@ -77,6 +78,12 @@ impl fmt::Display for Refused {
                 )
             }
             Refused::Damaged => write!(f, "the received bytes fail their checksum"),
+            Refused::Version { theirs: (_, ..OLDEST), .. } => {
+                write!(
+                    f,
+                    "the peer was built with a release before Seedfast 0.1.7: upgrade all nodes to 0.1.7 first"
+                )
+            }
             Refused::Version { theirs, ours } => write!(
                 f,
                 "the peer supports versions {} to {} of the transport and this node {} to {}; upgrade the older one",

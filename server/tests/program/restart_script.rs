@@ -29,18 +29,15 @@ fn probes((stoppable, ready): (u16, u16)) -> String {
 }
 
 #[test]
-fn readiness_permits_a_restart_only_where_a_release_lacks_the_stricter_probe() {
+fn readiness_alone_permits_no_restart() {
     if Command::new("curl").arg("--version").output().is_err() {
         return skip::leave_out("no curl");
     }
     let directory = Temporary::new();
     symlink("/bin/echo", directory.path("systemctl")).unwrap();
-    for (second, refusal) in [
-        ((200, 200), None),
-        ((404, 200), None),
-        ((404, 503), Some("error: 503")),
-        ((503, 200), Some("the reason")),
-    ] {
+    for (second, refusal) in
+        [((200, 200), None), ((404, 200), Some("the reason")), ((503, 200), Some("the reason"))]
+    {
         let urls = [(200, 200), second].map(probes);
         let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/systemd/restart-replica"))
             .args(&urls)

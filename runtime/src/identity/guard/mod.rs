@@ -185,7 +185,7 @@ impl<R: Runtime> IdentityGuard<R> {
         if self.journal_of(node).is_some_and(|recorded| recorded != peer.journals.own) {
             return None;
         }
-        let claim = IdentityClaim::parse(peer.claim?)?;
+        let claim = IdentityClaim::parse(peer.claim)?;
         let mark = claim.mark?;
         self.record.borrow_mut().history.note_peer();
         self.see(node, mark, PendingWrite::Immediate);

@@ -90,7 +90,7 @@ async fn handshake<R: Runtime>(
         let _ = before(shared, deadline, poll_fn(|cx| stream.poll_flush(cx))).await;
         return Some(Err(why));
     }
-    let older = shared.state.borrow_mut().assign_peer(id, from, theirs.versions.0);
+    let older = shared.state.borrow_mut().assign_peer(id, from);
     older.into_iter().for_each(Task::cancel);
     directory::report_connection(shared, from);
     Some(Ok((from, positions)))

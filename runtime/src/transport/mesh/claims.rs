@@ -1,7 +1,6 @@
 //! What the two ends of a stream state about themselves after their hellos, and who is refused for it.
 //!
-//! A mesh that [screens](screen_peers) its peers states version 5 in its hellos. If both ends have version 4 or later,
-//! each sends a *claim*:
+//! A mesh that [screens](screen_peers) its peers needs version 4 or later, in which each end sends a *claim*:
 //!
 //! ```text
 //! length u32 | checksum u64 over the rest | process u64 | its label | the text of its host
@@ -23,7 +22,7 @@ use crate::codec::{Malformed, Reader, Write, long, word};
 use crate::id::{MAX_NODES, NodeId};
 use crate::runtime::{Runtime, Stream, Task, write_all};
 use crate::time::{Duration, Instant};
-use crate::transport::{Hello, JournalId, Journals, Refused};
+use crate::transport::{Hello, JournalId, Journals, OLDEST, Refused};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::format;
@@ -31,10 +30,8 @@ use alloc::rc::Rc;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// The version of the transport that has claims.
-const CLAIMS_VERSION: u16 = 4;
 /// The version in which claims are confirmed.
-pub(super) const CONFIRMING_VERSION: u16 = 5;
+const CONFIRMING_VERSION: u16 = 5;
 const CONFIRMATION: [u8; 1] = [1];
 const SEED: u64 = 0x5eed_fa57_0000_0003;
 /// Number of bytes of the length and the checksum.
@@ -72,8 +69,8 @@ pub struct ScreenedPeer<'a> {
     pub hello: Hello,
     /// Its own journal, and the one that it has recorded for this node.
     pub journals: Journals,
-    /// It is `None` for a build without claims.
-    pub claim: Option<&'a str>,
+    /// The text of its host.
+    pub claim: &'a str,
     /// Whether this node has opened the stream.
     pub was_dialed: bool,
 }
@@ -194,28 +191,26 @@ pub(super) async fn screen<R: Runtime>(
     deadline: Instant,
 ) -> Option<Result<Option<PositionSink>, Refused>> {
     let host = with_claims(shared, |claims| claims.host.clone());
-    // The caller refuses a peer without journals for its version.
     let Some((host, journals)) = host.zip(journals) else { return Some(Ok(None)) };
     let claim = match before(shared, deadline, trade(shared, stream, &hello)).await?? {
-        Ok(claim) => claim,
+        Ok(Some(claim)) => claim,
+        // The caller refuses the peer for its version.
+        Ok(None) => return Some(Ok(None)),
         Err(why) => return Some(Err(why)),
     };
     let node = hello.from;
     if node == shared.me || usize::from(node.0) >= MAX_NODES {
-        if let Some(claim) = claim.filter(|_| node == shared.me) {
+        if node == shared.me {
             host.note_namesake(&claim.text);
         }
         // An opener compares the id with the one that it expects.
         return Some(if was_dialed { Ok(None) } else { Err(Refused::NotAMember(node)) });
     }
-    let own_claim = claim.as_ref().filter(|_| hello.cluster == shared.cluster);
-    if let Some(claim) = own_claim
-        && is_duplicate(shared, node, journals.own, claim, was_dialed, deadline).await?
-    {
+    let is_own_cluster = hello.cluster == shared.cluster;
+    if is_own_cluster && is_duplicate(shared, node, journals.own, &claim, was_dialed, deadline).await? {
         return Some(Err(Refused::Conflict(node)));
     }
-    let text = claim.as_ref().map(|claim| claim.text.as_str());
-    let peer = ScreenedPeer { hello, journals, claim: text, was_dialed };
+    let peer = ScreenedPeer { hello, journals, claim: &claim.text, was_dialed };
     match host.judge(&peer) {
         PeerVerdict::Accept => {}
         PeerVerdict::Ignore => return None,
@@ -225,10 +220,10 @@ pub(super) async fn screen<R: Runtime>(
         }
     }
     let is_recorded = shared.state.borrow().records.of(node).is_none_or(|recorded| recorded == journals.own);
-    if let Some(claim) = own_claim.filter(|_| is_recorded) {
+    if is_own_cluster && is_recorded {
         accept_process(shared, node, claim.process);
     }
-    if hello.versions.0 < CONFIRMING_VERSION || own_claim.is_none() {
+    if hello.versions.0 < CONFIRMING_VERSION || !is_own_cluster {
         return Some(Ok(None));
     }
     // A peer that refuses this node ends the stream instead. Its objection, or its report of a removal, still counts.
@@ -292,7 +287,7 @@ async fn probe<R: Runtime>(
     let (mine, mut bytes) = encode_hello(shared, node);
     stream.write(&mut bytes);
     let (theirs, journals) = read_hello(&mut stream).await?.ok()?;
-    if mine.agree(&theirs).ok()? < CLAIMS_VERSION || journals?.own != journal {
+    if mine.agree(&theirs).is_err() || journals?.own != journal {
         return None;
     }
     // Without a claim of this node, the stream has no effect at its other end.
@@ -315,7 +310,7 @@ pub(super) async fn trade<R: Runtime>(
     theirs: &Hello,
 ) -> Option<Result<Option<PeerClaim>, Refused>> {
     let host = with_claims(shared, |claims| claims.host.clone());
-    let Some(host) = host.filter(|_| theirs.versions.0 >= CLAIMS_VERSION) else {
+    let Some(host) = host.filter(|_| theirs.versions.0 >= OLDEST) else {
         return Some(Ok(None));
     };
     let text = host.claim();

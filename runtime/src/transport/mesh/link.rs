@@ -112,7 +112,7 @@ pub(super) fn encode_hello<R: Runtime>(shared: &SharedMesh<R>, node: NodeId) -> 
     let mut hello = Hello::new(shared.cluster, shared.me, node, shared.limits.frame);
     let state = shared.state.borrow();
     if state.claims.is_some() {
-        hello.versions.0 = claims::CONFIRMING_VERSION;
+        hello = hello.with_claims();
     }
     let journals = Journals {
         own: shared.journal,

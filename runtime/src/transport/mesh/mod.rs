@@ -156,11 +156,6 @@ impl<R: Runtime> MeshView<R> {
         self.0.state.borrow().peer(node)?.contact.announced.clone()
     }
 
-    /// The newest version of the transport that a peer stated on its last stream to this node.
-    pub fn transport_version(&self, node: NodeId) -> Option<u16> {
-        self.0.state.borrow().peer(node)?.contact.version
-    }
-
     /// The nodes that have reported another journal for this node.
     pub fn objectors(&self) -> PeerSet {
         self.0.state.borrow().objectors
@@ -306,7 +301,7 @@ pub fn report_queues<R: Runtime>(mesh: &Mesh<R>) {
     mesh.shared.state.borrow_mut().unreleased = vec![0; MAX_NODES];
 }
 
-/// Makes a mesh that [announces](Mesh::announce) a text beginning with `#` refuse the peers that fail `check`.
+/// Makes a mesh that [announces](Mesh::announce) a text refuse the peers that fail `check`.
 pub fn check_announcements<R: Runtime>(mesh: &Mesh<R>, check: AnnouncementCheck) {
     mesh.shared.state.borrow_mut().check = Some(check);
 }

@@ -26,8 +26,8 @@ const SPARE: usize = 1024;
 /// The kind and the group of the frame with a node's announcement.
 pub(super) const ANNOUNCEMENT: (Kind, GroupId) = (Kind(u8::MAX), GroupId(0));
 
-/// Decides from a peer's announcement, or its absence, whether the frames of its stream are accepted.
-pub(super) type AnnouncementCheck = Box<dyn Fn(NodeId, Option<&str>) -> bool>;
+/// Decides from a peer's announcement whether the frames of its stream are accepted.
+pub(super) type AnnouncementCheck = Box<dyn Fn(NodeId, &str) -> bool>;
 
 const _: () = assert!(QueueRelease::FRAME_HEADER == HEADER);
 
@@ -97,8 +97,6 @@ pub(super) struct PeerContact {
     pub(super) failure: Option<DialFailure>,
     /// Whether the peer last connected with a replacement journal.
     pub(super) is_replacement: bool,
-    /// The newest version of the transport that the peer stated on its last stream.
-    pub(super) version: Option<u16>,
 }
 
 /// The state of the stream to a peer.
@@ -234,14 +232,13 @@ impl<R: Runtime> MeshState<R> {
 
     /// Assigns the stream `id` to this peer and removes the peer's earlier incoming streams. Returns the tasks to
     /// cancel.
-    pub(super) fn assign_peer(&mut self, id: u64, from: NodeId, version: u16) -> Vec<R::Task> {
+    pub(super) fn assign_peer(&mut self, id: u64, from: NodeId) -> Vec<R::Task> {
         let older = self.remove_arrivals(|arrival| arrival.from == Some(from) && arrival.id != id);
         if let Some(arrival) = self.arrival(id) {
             arrival.from = Some(from);
         }
         if let Some(peer) = self.peer_mut(from) {
             peer.admitted = true;
-            peer.contact.version = Some(version);
             if let Some(sender) = peer.sender.take() {
                 sender.wake();
             }
@@ -370,10 +367,10 @@ impl<R: Runtime> MeshState<R> {
         let (mut unread, mut announced) = (0, None);
         let result = decoder.push(bytes, pool, |kind, group, frame| {
             if core::mem::take(is_first) && announcement.is_some() {
-                // A typed message has this kind only as its first byte, so it does not begin with `#`.
-                let is_text = (kind, group) == ANNOUNCEMENT && (check.is_none() || frame.starts_with(b"#"));
+                let is_text = (kind, group) == ANNOUNCEMENT;
                 let text = is_text.then(|| String::from_utf8_lossy(&frame).into_owned());
-                is_accepted = check.as_ref().is_none_or(|check| check(from, text.as_deref()));
+                is_accepted =
+                    check.as_ref().is_none_or(|check| text.as_ref().is_some_and(|text| check(from, text)));
                 if announced.insert(text).is_some() {
                     return;
                 }

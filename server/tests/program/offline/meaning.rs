@@ -6,10 +6,8 @@ use seedfast_core::checksum::xxh3_64;
 use seedfast_core::codec::Write;
 use seedfast_core::journal::{DeviceOrigin, ExpectedOwner, Identity, RecordKind, survey};
 use seedfast_core::machine::ChunkedMachine;
-use seedfast_core::paxos::wire::{Address, Message, PreVote};
-use seedfast_core::paxos::{Ballot, Slot};
-use seedfast_core::transport::{Hello, JournalId, Journals, Seal};
-use seedfast_core::{Geometry, NodeId, Outbox};
+use seedfast_core::transport::{Hello, JournalId, Journals};
+use seedfast_core::{Geometry, NodeId};
 use seedfast_kv::{Command, Store};
 use seedfast_server::launcher::http_get;
 use seedfast_testkit::device::MemoryDevice;
@@ -150,34 +148,21 @@ fn a_refused_flush_is_ambiguous_once_a_later_leader_has_accepted_a_command() {
     command("verify {}", &[&never_restarted.nodes[0].data]).ended(0).with("of a later version");
 }
 
-/// Connects to replica 1 as replica `from` with the newest versions of a release, and sends one frame.
-fn connect_as(cluster: &Cluster, from: NodeId, transport: u16, newest: u8) -> TcpStream {
-    let Identity { cluster: id, group, node, .. } = identity(cluster, 0);
-    let mut bytes = Vec::new();
-    Hello { versions: (transport, 2), ..Hello::new(id, from, node, 1 << 20) }.encode(&mut bytes);
-    let own = JournalId { serial: 7, origin: DeviceOrigin::Founding };
-    Journals { own, recorded: None, is_removed: false }.encode(&mut bytes);
-    let message = Message::PreVote(PreVote { ballot: Ballot(0x200 | u64::from(from.0)), decided: Slot(2) });
-    let address = Address { cluster: id, group, epoch: 0 };
-    let frame = message.encode_as(&address, from, newest, &mut Outbox::new(false));
-    Seal::new(id, from).encode(message.kind(), group, &frame, &mut bytes);
-    let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[0].peers)).expect("it listens");
-    stream.write_all(&bytes).expect("it reads");
-    stream
-}
-
 #[test]
-fn a_replica_that_refused_a_flush_stops_beside_a_peer_that_executes_it() {
-    let mut cluster = Cluster::formatted_with(4, &["--compatible", "2"]);
+fn a_peer_of_a_release_before_0_1_7_is_refused_with_advice() {
+    let mut cluster = Cluster::formatted_with(3, &["--compatible", "2"]);
     log(&cluster, 0, &[(SET, Some(2)), (Command::Flush, None)]);
     cluster.serve(0);
     cluster.wait_for_log(0, "stays refused");
-    // Release 0.1.1 and this one refuse the flush too.
-    let _agreeing = [connect_as(&cluster, NodeId(2), 2, 2), connect_as(&cluster, NodeId(3), 3, 3)];
-    wait_until("two peers", || cluster.info(0).contains("peers_connected:2"));
-    let _executing = connect_as(&cluster, NodeId(4), 2, 3);
-    cluster.wait_for_log(0, "slot 1 has a command that was refused, and that replica 4 executes");
-    assert_eq!(cluster.exit_code(0), Some(3));
+    let Identity { cluster: id, node, .. } = identity(&cluster, 0);
+    let mut bytes = Vec::new();
+    Hello { versions: (3, 2), ..Hello::new(id, NodeId(2), node, 1 << 20) }.encode(&mut bytes);
+    let own = JournalId { serial: 7, origin: DeviceOrigin::Founding };
+    Journals { own, recorded: None, is_removed: false }.encode(&mut bytes);
+    let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[0].peers)).expect("it listens");
+    stream.write_all(&bytes).expect("it reads");
+    cluster.wait_for_log(0, "upgrade all nodes to 0.1.7 first");
+    assert_contains(&cluster.info(0), &["peers_connected:0"]);
 }
 
 #[track_caller]
