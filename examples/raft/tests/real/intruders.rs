@@ -24,6 +24,13 @@ fn crashes_and_changes_of_members_cause_no_conflict() {
 }
 
 #[test]
+fn two_late_streams_of_a_killed_process_are_no_conflict() {
+    let protocol = simulated(raft::protocol()).full_stack_percent(100);
+    let protocol = with_intruders(protocol, IntruderKind::Absent, Arc::default());
+    seedfast::check(protocol).first(353_317_154).seeds(1).run();
+}
+
+#[test]
 fn a_stale_node_that_returns_stops_serving_and_has_no_effect() {
     assert!(refusals(simulated(raft::protocol()), IntruderKind::Stale) > 0);
 }
