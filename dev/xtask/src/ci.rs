@@ -4,6 +4,7 @@ use crate::campaign::{Flavour, build, build_release};
 use crate::newcomer::{readme, tutorial};
 use crate::{TaskError, TaskResult, cannot, edges, failed, guest, javascript, shell, task, torture};
 use CiCheck::{Always, Heavy, Scaled};
+use clap::builder::PossibleValuesParser;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -29,42 +30,41 @@ enum CiCheck {
 /// The step that begins in idle time, because no step before it needs its results.
 const RELEASE_BUILDS: &str = "release-builds";
 
-/// The steps: cheap checks first. Scripts may choose them by their numbers, so a new one goes last.
+/// The steps: cheap checks first.
 ///
 /// Without `--all` they use only the build of the tests, because a first run on two cores has 70 minutes, of which the
 /// release builds alone would take more than ten.
 const STEPS: &[CiStep] = &[
     ("format", Always(format)),
+    ("edges", Always(edges::run)),
     ("javascript", Always(javascript::run)),
     ("python", Always(crate::python::run)),
     ("workflows", Always(crate::workflows::in_ci)),
+    ("book", Always(crate::book::in_ci)),
+    ("golden", Always(|| task("golden"))),
     ("clippy", Always(clippy)),
-    ("edges", Always(edges::run)),
     ("packages", Always(packages)),
-    ("interface", Always(|| task("interface"))),
     ("tests", Always(|| tests().and_then(|()| seeded_std()))),
     ("torture", Always(torture::short)),
-    ("golden", Always(|| task("golden"))),
     ("campaign", Always(|| campaign(Flavour::DEBUG, 1_000))),
     ("executables", Always(crate::executables::in_ci)),
-    ("book", Always(crate::book::in_ci)),
+    ("correct", Always(crate::correct::in_ci)),
     ("roots", Always(crate::roots::in_ci)),
     ("compose", Always(crate::compose::in_ci)),
+    ("raft-tutorial", Always(|| task("raft-tutorial"))),
     (RELEASE_BUILDS, Heavy(build_release)),
     ("determinism", Scaled { light: || on_test_build("determinism"), full: || task("determinism") }),
-    ("release-campaign", Heavy(|| campaign(Flavour::USUAL, 5_000))),
-    ("explore", Heavy(|| task("explore"))),
     ("readme", Scaled { light: || readme::in_ci(Flavour::DEBUG), full: || readme::in_ci(Flavour::USUAL) }),
     (
         "tutorial",
         Scaled { light: || tutorial::in_ci(Flavour::DEBUG), full: || tutorial::in_ci(Flavour::USUAL) },
     ),
-    ("guest", Heavy(guest::short)),
     ("traces", Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") }),
-    ("correct", Always(crate::correct::in_ci)),
-    ("raft-tutorial", Always(|| task("raft-tutorial"))),
-    ("arm64", Heavy(|| task("arm64"))),
+    ("release-campaign", Heavy(|| campaign(Flavour::USUAL, 5_000))),
+    ("explore", Heavy(|| task("explore"))),
+    ("guest", Heavy(guest::short)),
     ("macos", Heavy(crate::macos::run)),
+    ("arm64", Heavy(|| task("arm64"))),
     ("confined", Heavy(crate::confined::tests)),
     ("examples", Heavy(|| task("examples --test"))),
 ];
@@ -83,18 +83,13 @@ pub(crate) fn leave_out(what_and_why: String) {
     LEFT_OUT.lock().expect("no holder of the lock panics").push(what_and_why);
 }
 
-/// Parses the name or the number of a step, and returns its number.
-pub(crate) fn step_number(word: &str) -> Result<usize, String> {
-    let names: Vec<&str> = STEPS.iter().map(|(name, _)| *name).collect();
-    let named = names.iter().position(|name| name.eq_ignore_ascii_case(word)).map(|index| index + 1);
-    named
-        .or(word.parse().ok())
-        .filter(|number| (1..=STEPS.len()).contains(number))
-        .ok_or_else(|| format!("choose a number from 1 to {}, or one of {}", STEPS.len(), names.join(", ")))
+/// Returns the parser of the name of a step.
+pub(crate) fn step_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(STEPS.iter().map(|(name, _)| *name))
 }
 
 /// Runs the `chosen` steps, or all, until one fails. What was left out and the counts of the tests end the output.
-pub(crate) fn run(chosen: &[usize], all: bool) -> TaskResult {
+pub(crate) fn run(chosen: &[String], all: bool) -> TaskResult {
     let result = steps(chosen, all);
     for what in LEFT_OUT.lock().expect("no holder of the lock panics").iter() {
         println!("left out: {what}");
@@ -104,7 +99,7 @@ pub(crate) fn run(chosen: &[usize], all: bool) -> TaskResult {
     result
 }
 
-fn steps(chosen: &[usize], all: bool) -> TaskResult {
+fn steps(chosen: &[String], all: bool) -> TaskResult {
     let begin = Instant::now();
     let idle: Vec<IdleTask> = IN_IDLE_TIME
         .into_iter()
@@ -114,7 +109,7 @@ fn steps(chosen: &[usize], all: bool) -> TaskResult {
     let mut builds =
         (all && chosen.is_empty()).then(|| IdleTask::start(&format!("ci {RELEASE_BUILDS}"))).transpose()?;
     for (number, (name, check)) in
-        (1..).zip(STEPS).filter(|(number, _)| chosen.is_empty() || chosen.contains(number))
+        (1..).zip(STEPS).filter(|(_, (name, _))| chosen.is_empty() || chosen.iter().any(|step| step == name))
     {
         let step = match *check {
             Heavy(_) if !all && chosen.is_empty() => {
@@ -214,14 +209,14 @@ fn clippy() -> TaskResult {
     Ok(())
 }
 
-/// Runs clippy over the workspaces that the root excludes, and compiles their released forms. Or runs their tests.
+/// Runs clippy over the workspaces that the root excludes, or their tests.
 pub(crate) fn examples(only_changed: bool, runs_tests: bool) -> TaskResult {
     let manifest: toml::Table =
         shell::read(&shell::root().join("Cargo.toml"))?.parse().expect("cargo has read the manifest");
     let excluded =
         manifest["workspace"]["exclude"].as_array().into_iter().flatten().filter_map(toml::Value::as_str);
     for path in excluded.filter(|path| path.starts_with("examples/")) {
-        if only_changed && crate::interface::builds_as_released(path)? {
+        if only_changed && crate::last_release::has_same_build(path)? {
             println!("left out: {path}, which is as in the last release");
             continue;
         }
@@ -234,9 +229,6 @@ pub(crate) fn examples(only_changed: bool, runs_tests: bool) -> TaskResult {
             continue;
         }
         shell::run(in_example("clippy", Path::new(path)).args(["--locked", "--", "-D", "warnings"]))?;
-        for released in crate::interface::released_copies(path)? {
-            shell::run(&mut in_example("check", &released))?;
-        }
     }
     Ok(())
 }
@@ -376,14 +368,6 @@ fn results(line: &str) -> [u64; 3] {
 
 #[cfg(test)]
 mod tests_of_results {
-    #[test]
-    fn a_step_is_chosen_by_its_name_or_its_released_number() {
-        assert_eq!(["readme", "README", "21"].map(|word| super::step_number(word).unwrap()), [21; 3]);
-        for word in ["0", "99", "read"] {
-            assert!(super::step_number(word).unwrap_err().contains("format, javascript"));
-        }
-    }
-
     #[test]
     fn the_summary_line_of_cargo_test_is_parsed() {
         let line = "ok. 12 passed; 1 failed; 2 ignored; 0 measured; 0 filtered out; finished in 0.03s";

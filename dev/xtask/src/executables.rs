@@ -2,7 +2,7 @@
 //! processes, and checks each verdict.
 
 use crate::campaign::{Binary, Flavour, build};
-use crate::{TaskError, TaskResult, cannot, ci, failed, interface, shell};
+use crate::{TaskError, TaskResult, cannot, ci, failed, shell};
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
@@ -72,20 +72,8 @@ pub(crate) fn in_ci() -> TaskResult {
 }
 
 impl ClusterExample {
-    /// Checks the file of this tree, and that of each release whose examples differ.
     fn check(&self, binary: &Binary, first: u64, count: u64) -> TaskResult {
-        let name = format!("{}.toml", self.name);
-        self.check_file(&format!("{DIRECTORY}/{name}"), binary, first, count)?;
-        for released in interface::released_copies(DIRECTORY)?.iter().filter(|copy| copy.join(&name).exists())
-        {
-            let programs = shell::root().join(DIRECTORY).join("bin");
-            shell::text(shell::command("ln").arg("-s").arg(programs).arg(released))?;
-            self.check_file(&shell::name(&released.join(&name)), binary, first, count)?;
-        }
-        Ok(())
-    }
-
-    fn check_file(&self, file: &str, binary: &Binary, first: u64, count: u64) -> TaskResult {
+        let file = &format!("{DIRECTORY}/{}.toml", self.name);
         let seeds = format!("{first}..{}", first.saturating_add(count));
         eprintln!("$ seedfast run {file} --seeds {seeds} --keep-going");
         let campaign = || binary.run(&[file, "--seeds", &seeds, "--keep-going", "--rerun", "0"]);

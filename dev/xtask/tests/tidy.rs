@@ -137,7 +137,7 @@ fn processes_are_described_in_technical_terms() {
     ];
     let mut found = Vec::new();
     // Released names stay as they are. These files define or list them, and `released` occur in other files too.
-    let exempt = [file!(), "LICENSE", "docs/simulating/upgrading.md", "dev/xtask/interface/", "/compat/"];
+    let exempt = [file!(), "LICENSE", "docs/simulating/upgrading.md", "/compat/"];
     let released = ["peers_heard", "\"peers heard", "log.lives", "pub(crate) lives:"];
     for (name, text) in files(|name| !exempt.iter().any(|part| name.contains(part))) {
         let text = released.iter().fold(text.to_lowercase(), |text, name| text.replace(name, ""));

@@ -23,9 +23,6 @@ pub(super) const SERVICE: &str = "first-build.service";
 pub(super) const RUN: &str = "first-build.run";
 pub(super) const TEST: &str = "first-build.tests";
 
-/// The README's first command up to release 0.1.4.
-const FORMER_MAIN_JOB: &str = "cargo run --release -- run";
-
 /// The page that recommends a profile for the tests of programs, and its paths in earlier releases.
 const MANUALS: [&str; 3] = ["examples/services/README.md", "docs/simulating/programs.md", "docs/host.md"];
 
@@ -59,9 +56,7 @@ pub(super) fn service(runs: u64, against: &str, figures: &mut Figures) -> TaskRe
 /// Measures the README's first command.
 pub(super) fn run(runs: u64, against: &str, figures: &mut Figures) -> TaskResult {
     in_turns(runs, against, |tree| {
-        let readme = shell::read(&tree.checkout.join("README.md"))?;
-        let line = if readme.contains(MAIN_JOB) { MAIN_JOB } else { FORMER_MAIN_JOB };
-        tree.time(RUN, figures, || ExpectedVerdict::HELD.of(&mut tree.command(line, tree.checkout)).map(drop))
+        tree.time(RUN, figures, || ExpectedVerdict::HELD.of(&mut tree.command(MAIN_JOB, tree.checkout)).map(drop))
     })?;
     compare(RUN, figures);
     Ok(())

@@ -32,24 +32,10 @@ pub(crate) struct BugsArgs {
     /// Measure only with contracts on, or off [default: both]
     #[arg(long, value_parser = ["on", "off"])]
     contracts: Option<String>,
-    /// Has no effect
-    #[arg(long, hide = true)]
-    guide: bool,
-    /// Has no effect
-    #[arg(long, hide = true)]
-    shrink: bool,
 }
 
 /// Measures the named bugs, or all.
 pub(crate) fn run(args: &BugsArgs) -> TaskResult {
-    if args.guide {
-        eprintln!("warning: --guide has no effect, because guided campaigns were removed: omit it");
-    }
-    if args.shrink {
-        eprintln!(
-            "warning: --shrink has no effect, because the tests of the command `shrink` check that: omit it"
-        );
-    }
     let all = list::read()?;
     let mut bugs = choose(&all, &args.names)?;
     if let Some(scenario) = &args.scenario {

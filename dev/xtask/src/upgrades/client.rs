@@ -18,7 +18,7 @@ const KEYS: [&[u8]; 4] = [b"a", b"b", b"c", b"d"];
 const PATIENCE: Duration = Duration::from_secs(3_600);
 const PAUSE: Duration = Duration::from_millis(150);
 
-pub(super) fn encoded(command: Command<'_>) -> Vec<u8> {
+fn encoded(command: Command<'_>) -> Vec<u8> {
     let mut bytes = Vec::new();
     command.encode(&mut bytes);
     bytes

@@ -1,4 +1,0 @@
-# The example Raft, built from the sources of this release, can be upgraded to today's.
-exits 0 "$CURRENT/raft" run --upgrade-from "$(command -v raft)" --seeds 0..60 --strict --no-shrink
-prints 'rollouts: .* stalled' 'rolled-back'
-ends_with '^HELD'

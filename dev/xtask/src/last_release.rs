@@ -1,0 +1,30 @@
+//! The last release: the base of `--changed`, and the server from which `upgrades` begins.
+
+use crate::{TaskResult, cannot, shell};
+use serde_json::Value;
+use std::path::Path;
+
+pub(crate) const VERSION: &str = "0.1.7";
+pub(crate) const COMMIT: &str = "d97fc7d6";
+
+/// Whether a path is as in the release, apart from lock files and pages. In a clone that lacks the commit, none is.
+pub(crate) fn has_same(path: &str) -> bool {
+    let compare = ["diff", "--quiet", COMMIT, "--", path, ":!*.lock", ":!*.md"];
+    shell::text(shell::command("git").args(compare)).is_ok()
+}
+
+/// Whether an example's workspace, and all our crates in its lock file, are as in the release.
+pub(crate) fn has_same_build(example: &str) -> TaskResult<bool> {
+    let lock = shell::read(&shell::root().join(example).join("Cargo.lock"))?;
+    let arguments = ["metadata", "--format-version", "1", "--no-deps", "--locked"];
+    let metadata: Value = serde_json::from_str(&shell::text(shell::cargo().args(arguments))?)
+        .or_else(|error| cannot(format!("cargo's metadata is not JSON: {error}")))?;
+    let packages = metadata["packages"].as_array().into_iter().flatten();
+    let mut used = packages.filter(|package| lock.contains(&format!("name = {}", package["name"])));
+    let is_same = |package: &Value| {
+        let folder = package["manifest_path"].as_str().and_then(|manifest| Path::new(manifest).parent());
+        // The crates inherit their dependencies from the root.
+        folder.is_some_and(|folder| has_same(&shell::name(folder))) && has_same("Cargo.toml")
+    };
+    Ok(has_same(example) && used.all(is_same))
+}
