@@ -7,8 +7,6 @@ use crate::id::{
 use crate::storage::{Completion, Geometry, Range};
 use alloc::vec::Vec;
 
-pub use crate::compat::input::*;
-
 /// One input. A process receives one in each turn.
 ///
 /// ```

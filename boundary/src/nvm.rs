@@ -39,8 +39,6 @@
 
 use crate::storage::{Durability, Range, Step};
 
-pub use crate::compat::nvm::*;
-
 /// Size in bytes of an atomic store; offsets and lengths of writes are multiples of it.
 pub const WORD: u64 = 8;
 /// Size in bytes of a cache line, which is flushed as a whole.

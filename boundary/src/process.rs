@@ -73,18 +73,6 @@ pub trait Process {
     fn signature(&self) -> u64 {
         0
     }
-
-    #[doc(hidden)]
-    #[deprecated = "Seedfast never calls it"]
-    fn save(&self, _bytes: &mut alloc::vec::Vec<u8>) -> bool {
-        false
-    }
-
-    #[doc(hidden)]
-    #[deprecated = "Seedfast never calls it"]
-    fn restore(&mut self, _bytes: &[u8]) -> bool {
-        false
-    }
 }
 
 impl<P: Process + ?Sized> Process for Box<P> {

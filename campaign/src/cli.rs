@@ -151,11 +151,6 @@ pub trait Extension: Subcommand {
     fn levels() -> Vec<Level> {
         Vec::new()
     }
-
-    /// Returns the name that a probe had in an earlier release. JSON output has both.
-    fn former_probe_name(_probe: &str) -> Option<String> {
-        None
-    }
 }
 
 #[derive(Subcommand)]
@@ -293,15 +288,11 @@ fn run_common<E: Extension>(
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     match command {
-        CliCommand::Merge(command) => {
-            command.run(|options| merge::merge(scenarios, options, E::former_probe_name, console))
+        CliCommand::Merge(command) => command.run(|options| merge::merge(scenarios, options, console)),
+        CliCommand::Run(command) => command.run(|options| run::run(scenarios, options, None, console)),
+        CliCommand::Explore(command) => {
+            command.run(|options| explore::explore(scenarios, options, console).map(|(code, _)| code))
         }
-        CliCommand::Run(command) => {
-            command.run(|options| run::run(scenarios, options, None, E::former_probe_name, console))
-        }
-        CliCommand::Explore(command) => command.run(|options| {
-            explore::explore(scenarios, options, E::former_probe_name, console).map(|(code, _)| code)
-        }),
         CliCommand::Replay(command) => command.run(|options| match E::replay(options, console)? {
             Some(code) => Ok(code),
             None => replay::replay(scenarios, options, console),

@@ -7,8 +7,6 @@
 use seedfast_boundary::NodeId;
 use std::fmt::{self, Write as _};
 
-pub use crate::compat::history::*;
-
 /// A key of the workload: a list that only grows, or a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Key {

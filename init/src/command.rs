@@ -1,6 +1,5 @@
 //! Writes the files of a draft, and reports what was found, what is missing, and the next command.
 
-use super::machine::in_path;
 use super::project::ProjectSurvey;
 use super::settings::ProjectSettings;
 use super::sources::{ProjectFolder, mentions, read};
@@ -64,20 +63,6 @@ fn command_line(words: &[String]) -> Option<String> {
         None => shell_word(word),
     };
     Some(words.iter().map(quote).collect::<Vec<_>>().join(" ")).filter(|line| !line.trim().is_empty())
-}
-
-/// Whether the only word after `--` is a directory, which need not exist, and no line for a shell.
-fn names_directory(word: &str) -> bool {
-    let is_program = |name: &str| {
-        let local = [".", ".venv/bin", "venv/bin", "node_modules/.bin", "vendor/bin"];
-        local
-            .iter()
-            .map(|folder| Path::new(folder).join(name))
-            .chain(in_path(name))
-            .any(|path| path.is_file())
-    };
-    let is_line = word.is_empty() || word.contains(|c: char| c.is_whitespace() || ";&|<>$`".contains(c));
-    Path::new(word).is_dir() || !(is_line || is_program(word))
 }
 
 /// Writes the drafts of one command to the cluster file that it has created, and tries them.
@@ -253,13 +238,6 @@ pub fn run_with(
     steps: InitSteps<'_>,
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
-    // Release 0.1.4 read the word after `--` as the directory.
-    if let [word] = steps.command
-        && directory == "."
-        && names_directory(word)
-    {
-        return run_with(word.as_ref(), schema, InitSteps { command: &[], ..steps }, console);
-    }
     if !steps.command.is_empty() && (!steps.uses_suite || command_line(steps.command).is_none()) {
         return Err(UserError::new(
             "`--` needs the command of the tests, and no --no-suite: seedfast init -- pytest",

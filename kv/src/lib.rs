@@ -24,7 +24,6 @@ extern crate alloc;
 pub mod blocks;
 mod clocks;
 pub mod command;
-mod compat;
 mod condition;
 mod cursor;
 pub mod expiry;

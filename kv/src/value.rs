@@ -12,8 +12,6 @@ use core::ops::Range;
 use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_core::codec::{Reader, Write};
 
-pub use crate::compat::names::value::*;
-
 /// Different seeds for each type, so that a string and a list have different hashes.
 const STRING: u64 = 0x5345_4544_5354_5249;
 const LIST: u64 = 0x5345_4544_4c49_5354;

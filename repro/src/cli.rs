@@ -147,10 +147,6 @@ impl Extension for CoreCommand {
     fn levels() -> Vec<cli::Level> {
         crate::levels::all()
     }
-
-    fn former_probe_name(probe: &str) -> Option<String> {
-        seedfast_scenarios::probes::former_name(probe)
-    }
 }
 
 /// Runs the whole program: parses the arguments of the process, runs the command, and returns the exit code.

@@ -122,11 +122,6 @@ fn wake(waker: &mut Option<Waker>) {
 }
 
 impl SocketStream {
-    /// Returns the address of the other end.
-    pub(crate) fn peer_address(&self) -> Option<String> {
-        self.socket.tcp.peer_addr().ok().map(|address| address.to_string())
-    }
-
     /// Creates the stream of a connected socket. With `unread_after`, the other end may read nothing for that long
     /// while a send waits for it.
     pub(crate) fn new(

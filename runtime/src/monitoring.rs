@@ -1,5 +1,4 @@
-//! Monitoring over HTTP/1.1: `GET` or `HEAD` of `/live`, `/ready` (or `/livez`, `/readyz`, as in Kubernetes),
-//! `/stoppable` or `/metrics`.
+//! Monitoring over HTTP/1.1: `GET` or `HEAD` of `/livez`, `/readyz`, `/ready`, `/stoppable` or `/metrics`.
 //!
 //! Each connection serves one request. Any other request, and any request longer than 8 KiB, gets an error status.
 
@@ -139,7 +138,7 @@ fn answer(head: &str, routes: &dyn MonitoringRoutes) -> HttpResponse {
         return HttpResponse::plain("405 Method Not Allowed", "only GET and HEAD are answered here");
     }
     let reply = match path_of(target) {
-        "/live" | "/livez" => HttpResponse::plain("200 OK", "live"),
+        "/livez" => HttpResponse::plain("200 OK", "live"),
         "/ready" | "/readyz" => HttpResponse::of_probe(routes.check_ready(), "ready"),
         "/stoppable" => HttpResponse::of_probe(routes.check_stoppable(), "stoppable"),
         "/metrics" => HttpResponse {
@@ -148,7 +147,9 @@ fn answer(head: &str, routes: &dyn MonitoringRoutes) -> HttpResponse {
             body: routes.metrics_text(),
             head_only: false,
         },
-        _ => HttpResponse::plain("404 Not Found", "there are /live, /ready, /stoppable and /metrics"),
+        _ => {
+            HttpResponse::plain("404 Not Found", "there are /livez, /readyz, /ready, /stoppable and /metrics")
+        }
     };
     HttpResponse { head_only: method == "HEAD", ..reply }
 }

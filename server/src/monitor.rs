@@ -147,7 +147,6 @@ impl Monitor {
         }
         let _ = writeln!(text, "journal: {}, {means}", size::print(identity.journal_bytes()));
         let _ = writeln!(text, "peers connected: {}", mesh.connected_peers().len());
-        let _ = writeln!(text, "peers heard: {}", mesh.connected_peers().len()); // The name in 0.1.0.
         text.extend(self.warnings().iter().map(|warning| format!("warning: {warning}\n")));
         self.each_group(text, ' ', |shared, status, text| self.group_status(shared, status, text));
     }
@@ -219,7 +218,6 @@ impl Monitor {
     fn peers(&self, text: &mut String) {
         let counts = self.mesh.counts();
         line(text, "peers_connected", self.mesh.connected_peers().len());
-        line(text, "peers_heard", self.mesh.connected_peers().len()); // The name in 0.1.0.
         for (name, _, value) in transport_counters(&counts) {
             line(text, name, value);
         }
@@ -367,7 +365,6 @@ impl Monitor {
             cluster = format_args!("{:032x}", identity.cluster.0),
             version = env!("CARGO_PKG_VERSION"),
             origin,
-            standing = origin, // The name in 0.1.0.
             clients,
             peers,
             "the replica starts"

@@ -8,7 +8,6 @@ use crate::explore::NumberedSchedules;
 use crate::explore::census;
 use crate::explore::options::ExploreArgs;
 use crate::explore::space::ScheduleSpace;
-use crate::report::json::FormerName;
 use crate::store::regression_directories::RegressionDirectories;
 use crate::store::scenarios;
 use seedfast_sim::__private::RunPlan;
@@ -23,7 +22,6 @@ pub(super) const SURVEY_SHARE: u32 = 2;
 pub(crate) fn explore(
     scenarios: &[&'static dyn Scenario],
     options: &ExploreArgs,
-    former: FormerName,
     console: &mut Console<'_>,
 ) -> Result<(u8, u64), UserError> {
     if crate::base::old_program::named().is_some() {
@@ -75,5 +73,5 @@ pub(crate) fn explore(
         command,
         explored: Some((space, census)),
     };
-    Ok((run::conduct(&settings, &options.campaign, former, console)?, settings.campaign.span.end))
+    Ok((run::conduct(&settings, &options.campaign, console)?, settings.campaign.span.end))
 }

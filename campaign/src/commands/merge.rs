@@ -20,7 +20,7 @@ use crate::investigation::pictures::{FinishedSeeds, Illustrator};
 use crate::investigation::stored::StoredReports;
 use crate::options::commands::{Merge, WATCHDOG};
 use crate::report::conclusion::Conclusion;
-use crate::report::json::{self, FormerName};
+use crate::report::json;
 use crate::report::{self, Saved};
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::sorting::SharedSort;
@@ -51,7 +51,6 @@ pub(crate) struct Merged {
 pub(crate) fn merge(
     scenarios: &[&'static dyn Scenario],
     options: &Merge,
-    former: FormerName,
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     options.ci.begin()?;
@@ -66,7 +65,7 @@ pub(crate) fn merge(
     let code = if is_lacking { 2 } else { conclusion.exit_code() };
     if options.json {
         console.note(&report::problems(conclusion));
-        console.print_json(&json::line(conclusion, json_fields(&merged, code), former))?;
+        console.print_json(&json::line(conclusion, json_fields(&merged, code)))?;
     } else {
         let text = report::text(conclusion, options.ci.verbose, console.paint());
         console.print(&format!("{}\n{}\n\n{text}", identity::banner(), opening(&merged)))?;

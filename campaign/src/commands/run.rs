@@ -26,7 +26,7 @@ use crate::options::commands::{
 };
 use crate::report;
 use crate::report::conclusion::{Conclusion, Interruption};
-use crate::report::json::{self, FormerName};
+use crate::report::json;
 use crate::run::monitor;
 use crate::store::bundle::{Bundle, schedule_stem};
 use crate::store::regression_directories::RegressionDirectories;
@@ -91,18 +91,15 @@ pub(crate) fn run(
     scenarios: &[&'static dyn Scenario],
     options: &RunArgs,
     regressions: Option<&Path>,
-    former: FormerName,
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
-    options.removed.warn(console);
-    conduct(&setting(scenarios, options, regressions)?, &options.campaign, former, console)
+    conduct(&setting(scenarios, options, regressions)?, &options.campaign, console)
 }
 
 /// Runs the campaign of `run` or `explore`, reports it, and returns the exit code.
 pub(crate) fn conduct(
     setting: &RunSettings,
     options: &CampaignOptions,
-    former: FormerName,
     console: &mut Console<'_>,
 ) -> Result<u8, UserError> {
     interrupt::defer();
@@ -233,7 +230,7 @@ pub(crate) fn conduct(
     let code = if missing.is_empty() { conclusion.exit_code() } else { 2 };
     if options.json {
         console.note(&report::problems(&conclusion));
-        console.print_json(&json::line(&conclusion, json_fields(setting, &conclusion, code), former))?;
+        console.print_json(&json::line(&conclusion, json_fields(setting, &conclusion, code)))?;
     } else {
         console.print(&report::text(&conclusion, options.ci.verbose, console.paint()))?;
     }
@@ -282,8 +279,6 @@ fn json_fields(setting: &RunSettings, conclusion: &Conclusion, exit_code: u8) ->
         "shard": span.shard.to_string(),
         "jobs": campaign.jobs,
         "shrunk": json::shrunk(conclusion),
-        // Release 0.1.0 had guided campaigns. Only they had a value here, and in `stuck.bundle`.
-        "guided": null,
         "build": BuildIdentity::current(),
     })
 }

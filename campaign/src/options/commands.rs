@@ -1,6 +1,5 @@
 //! The options of the commands that run many seeds, which both the command line and a test fill in.
 
-use super::removed;
 use crate::base::seeds::{Seeds, Shard};
 use crate::base::user_error::UserError;
 use crate::options::words::FromWords;
@@ -41,8 +40,6 @@ pub(crate) struct RunArgs {
     pub(crate) no_regressions: bool,
     #[command(flatten)]
     pub(crate) campaign: CampaignOptions,
-    #[command(flatten)]
-    pub(crate) removed: removed::RemovedFlags,
 }
 
 /// The options that `run` and `explore` share.

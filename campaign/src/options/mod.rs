@@ -1,7 +1,6 @@
 //! The options of all commands, which a test sets without the command line. Those of `replay` and `show` are here.
 
 pub(crate) mod commands;
-mod removed;
 pub(crate) mod words;
 
 use crate::base::duration;

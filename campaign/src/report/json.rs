@@ -13,12 +13,9 @@ use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Returns the name that a probe had in an earlier release.
-pub(crate) type FormerName = fn(&str) -> Option<String>;
-
 /// Returns the object on one line, with the fields that only its command has.
-pub(crate) fn line(conclusion: &Conclusion, fields: Value, former: FormerName) -> String {
-    format!("{}\n", joined(object(conclusion, former), fields))
+pub(crate) fn line(conclusion: &Conclusion, fields: Value) -> String {
+    format!("{}\n", joined(object(conclusion), fields))
 }
 
 /// Returns the list of the failures that were shrunk.
@@ -55,7 +52,7 @@ fn joined(mut object: Value, fields: Value) -> Value {
 }
 
 /// Returns the fields with the findings.
-fn object(conclusion: &Conclusion, former: FormerName) -> Value {
+fn object(conclusion: &Conclusion) -> Value {
     let Conclusion { findings, refusals, saved, .. } = conclusion;
     let hint = conclusion.hint();
     // A seed with several kinds is still one entry of `failed`.
@@ -76,7 +73,7 @@ fn object(conclusion: &Conclusion, former: FormerName) -> Value {
         "regressions": conclusion.regressions,
         "scenario": if let [(one, _)] = findings.scenarios.as_slice() { one } else { "mixed" },
         "wall_seconds": findings.wall.as_secs_f64(),
-        "probes_not_reached": findings.unreached.iter().flat_map(|probe| names(probe.name, former)).collect::<Vec<_>>(),
+        "probes_not_reached": findings.unreached.iter().map(|probe| probe.name).collect::<Vec<_>>(),
         "failed": new_first
             .flat_map(|signature| signature.examples.iter().map(move |one| (one, findings.known_reason(signature))))
             .filter(|(one, _)| listed.insert((one.scenario, one.seed)))
@@ -95,11 +92,11 @@ fn object(conclusion: &Conclusion, former: FormerName) -> Value {
             "second": one.difference.as_ref().map(|difference| &difference.second),
         })).collect::<Vec<_>>(),
         "stuck": findings.stuck.map(|Stuck { scenario, seed, after }| json!({
-            "scenario": scenario.name(), "seed": seed, "seconds": after.as_secs_f64(), "bundle": null,
+            "scenario": scenario.name(), "seed": seed, "seconds": after.as_secs_f64(),
             "replay": hint.command(scenario.name(), seed),
         })),
         "scenarios": findings.scenarios.iter()
-            .map(|(name, sums)| joined(tally(sums, findings.wall, former), json!({ "scenario": name })))
+            .map(|(name, sums)| joined(tally(sums, findings.wall), json!({ "scenario": name })))
             .collect::<Vec<_>>(),
     });
     fields["review"] = super::review::items(conclusion).iter().map(super::review::ReviewItem::json).collect();
@@ -110,7 +107,7 @@ fn object(conclusion: &Conclusion, former: FormerName) -> Value {
     if let Some(requests) = super::requests::json(conclusion) {
         fields["exploration"]["requests"] = requests;
     }
-    joined(tally(&findings.total, findings.wall, former), fields)
+    joined(tally(&findings.total, findings.wall), fields)
 }
 
 /// Returns the patterns of known failures, with how often each was seen.
@@ -125,14 +122,8 @@ fn known(conclusion: &Conclusion) -> Vec<Value> {
     all
 }
 
-/// Returns the name of a probe and its former name. Only the output has both, so nothing that is saved or added up
-/// counts a probe twice.
-fn names(probe: &str, former: FormerName) -> impl Iterator<Item = String> {
-    [probe.to_owned()].into_iter().chain(former(probe))
-}
-
 /// Returns the fields with the sums of one scenario or of all.
-fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
+fn tally(tally: &Tally, wall: Duration) -> Value {
     let times = |map: &BTreeMap<String, Frequency>| -> Map<String, Value> {
         map.iter().map(|(name, frequency)| (name.clone(), json!(frequency.times))).collect()
     };
@@ -142,11 +133,6 @@ fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
         .iter()
         .map(|(name, frequency)| (name.clone(), json!(frequency.seeds as f64 / tally.seeds.max(1) as f64)))
         .collect();
-    let probes = tally
-        .probes
-        .iter()
-        .flat_map(|(name, frequency)| names(name, former).map(|name| (name, json!(frequency.times))));
-    let probes: Map<String, Value> = probes.collect();
     json!({
         "seeds": tally.seeds,
         "failures": tally.failures,
@@ -162,7 +148,7 @@ fn tally(tally: &Tally, wall: Duration, former: FormerName) -> Value {
         "rerun_mismatches": tally.rerun_mismatches,
         "trace_hash_sum": format!("{:032x}", tally.trace_hash),
         "faults": times(&tally.effects),
-        "probes": probes,
+        "probes": times(&tally.probes),
         "efficacy": efficacy,
         "evidence": evidence::json(&tally.evidence),
         "not_tested": tally.evidence.untested(),

@@ -1,9 +1,8 @@
 //! Decides which kinds of failure are known, and counts the seeds that had them.
 
-use crate::base::secrets::mask_within_names;
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::FailureKind;
-use seedfast_sim::__private::{COMMAND_GROUPS, KEY_MARK, NO_RECOVERY};
+use seedfast_sim::__private::{KEY_MARK, NO_RECOVERY};
 use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
 use seedfast_sim::{KnownFailures, Outcome, Scenario, Violation};
 use serde::{Deserialize, Serialize};
@@ -11,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The kind of the doubts that are items to review. As evidence they add up over seeds and shards.
 pub const TO_REVIEW: &str = "to-review";
 
-/// What precedes the fault in the kind of an item. In 0.1.5, the kind ended there.
+/// What precedes the fault in the kind of an item.
 pub const ITEM_MARK: &str = "; fault: ";
 
 /// The first words of the names of those requests that had no name in 0.1.4.
@@ -29,26 +28,6 @@ pub fn former_stream_key(name: &str) -> Option<&str> {
     let is_option =
         ["BLOCK", "COUNT", "GROUP", "STREAMS"].iter().any(|option| option.eq_ignore_ascii_case(key));
     (request.contains("XREAD") && is_option).then_some(key)
-}
-
-/// Returns a kind as 0.1.6 printed it, which took a subcommand for a key.
-fn with_subcommand_as_key(kind: &str) -> Option<String> {
-    let (rule, request) = kind.split_once("): ")?;
-    let (command, rest) = request.split_once(' ').filter(|(command, _)| COMMAND_GROUPS.contains(command))?;
-    let (subcommand, caller) = rest.split_once(" at ").filter(|_| !kind.contains(KEY_MARK))?;
-    Some(format!("{rule}): {command} at {caller}{KEY_MARK}{subcommand}"))
-}
-
-/// Returns a kind as 0.1.4 printed it. A pattern from then stands for all keys, and for all requests without a name.
-fn former_name(kind: &str) -> String {
-    let keyless = kind.split_once(KEY_MARK).map_or(kind, |(start, _)| start);
-    if let Some((rule, request)) = keyless.split_once("): ")
-        && was_unnamed(request)
-        && let Some((_, caller)) = request.split_once(" at ")
-    {
-        return format!("{rule}) at {caller}");
-    }
-    keyless.to_owned()
 }
 
 /// Returns the items to review, each after its kind.
@@ -70,10 +49,6 @@ pub(crate) struct KnownEntry {
 
 impl KnownEntry {
     pub(crate) fn matches(&self, kind: &FailureKind) -> bool {
-        let with_key = with_subcommand_as_key(&kind.name);
-        let keyless = former_name(with_key.as_ref().unwrap_or(&kind.name));
-        let with_option = former_stream_key(self.pattern.trim_end_matches('$'))
-            .map(|key| format!("{keyless}{KEY_MARK}{key}"));
         // Only a pattern with a fault is matched against the details of an item. Words of its error would otherwise
         // match the pattern of a finding.
         let name = match kind.name.split_once(ITEM_MARK) {
@@ -83,22 +58,11 @@ impl KnownEntry {
             _ => &kind.name,
         };
         // No result of a run that may not repeat can be trusted.
-        kind.invariant != Violation::NONDETERMINISM
-            && [name, &keyless]
-                .into_iter()
-                .chain(&with_option)
-                .chain(&with_key)
-                .any(|name| matches(&self.pattern, name))
+        kind.invariant != Violation::NONDETERMINISM && matches(&self.pattern, name)
     }
 }
 
 fn matches(pattern: &str, name: &str) -> bool {
-    fits(pattern, name)
-        || super::former_frames::covers(pattern, name)
-        || (pattern.contains("***") && fits(&mask_within_names(pattern), &mask_within_names(name)))
-}
-
-fn fits(pattern: &str, name: &str) -> bool {
     let rest = pattern.strip_prefix('^').unwrap_or(pattern);
     match (pattern.starts_with('^'), rest.strip_suffix('$')) {
         (true, Some(whole)) => name == whole,
@@ -231,25 +195,6 @@ mod tests {
         assert_eq!(matched("I4$"), [true, false, true]);
         assert_eq!(matched("^I4$"), [true, false, false]);
         assert_eq!(matched("I."), [false; 3]);
-    }
-
-    #[test]
-    fn a_pattern_without_a_request_matches_those_that_had_no_name() {
-        let pattern = "^tests (fault at a request) at pay in shop.py$".into();
-        let entry = KnownEntry { reason: "ours".into(), pattern, seeds: 0 };
-        let kinds = ["MongoDB update orders", "AMQP basic.ack", "INCR"]
-            .map(|name| format!("tests (fault at a request): {name} at pay in shop.py"));
-        assert_eq!(kinds.map(|kind| entry.matches(&FailureKind::named("tests", &kind))), [true, true, false]);
-    }
-
-    #[test]
-    fn a_pattern_with_an_option_as_its_key_matches_any_stream() {
-        let kind = |key: &str| format!("tests (fault at a request): XREAD at take in a.py, on key {key}");
-        let covers = |key| {
-            let entry = KnownEntry { reason: "ours".into(), pattern: format!("^{}$", kind(key)), seeds: 0 };
-            entry.matches(&FailureKind::named("tests", &kind("jobs")))
-        };
-        assert_eq!(["BLOCK", "jobs", "mails"].map(covers), [true, true, false]);
     }
 
     #[test]

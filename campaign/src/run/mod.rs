@@ -7,7 +7,6 @@ pub mod executor;
 pub(crate) mod extra_runs;
 #[doc(hidden)]
 pub(crate) mod failure_kind;
-mod former_frames;
 #[doc(hidden)]
 pub(crate) mod known;
 pub(crate) mod monitor;

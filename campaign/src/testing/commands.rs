@@ -63,16 +63,13 @@ impl Check {
     fn dispatch(&self, line: &str, console: &mut Console<'_>) -> Result<u8, UserError> {
         let (mut words, scenarios) = (CommandWords::split(line, cargo::as_typed)?, &[self.scenario]);
         match words.operand().unwrap_or_default().as_str() {
-            "run" => commands::run::run(
-                scenarios,
-                &self.run_options(words)?,
-                Some(&self.regressions()),
-                |_| None,
-                console,
-            ),
-            "explore" => explore::explore(scenarios, &self.explore_options(words)?, |_| None, console)
-                .map(|(code, _)| code),
-            "merge" => commands::merge::merge(scenarios, &self.merge_options(words)?, |_| None, console),
+            "run" => {
+                commands::run::run(scenarios, &self.run_options(words)?, Some(&self.regressions()), console)
+            }
+            "explore" => {
+                explore::explore(scenarios, &self.explore_options(words)?, console).map(|(code, _)| code)
+            }
+            "merge" => commands::merge::merge(scenarios, &self.merge_options(words)?, console),
             "replay" => replay::replay(scenarios, &self.replay_options(words)?, console),
             "shrink" => commands::shrink::shrink(scenarios, &self.shrink_options(words)?, console),
             "show" => show::show(scenarios, &self.show_options(words)?, console),

@@ -96,7 +96,7 @@ impl ExplorationCheck {
         let result = captured(|console| {
             let mut options = check.explore_options(CommandWords::split(&line, super::cargo::as_typed)?)?;
             options.campaign.no_shrink = check.shrink_for.is_zero();
-            explore::explore(&[check.scenario], &options, |_| None, console)
+            explore::explore(&[check.scenario], &options, console)
         });
         match (result, expected) {
             (Ok(((0, schedules), report)), Some(expected)) if schedules != expected => {

@@ -36,8 +36,6 @@ use crate::time::Now;
 use alloc::string::ToString;
 use core::fmt;
 
-pub use crate::compat::names::paxos_control::*;
-
 /// An operator's command. Except for an upgrade, its effect ends with the incarnation of the replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control {

@@ -70,7 +70,6 @@ mod versions;
 #[doc(hidden)]
 pub mod wire;
 
-pub use crate::compat::names::paxos::*;
 pub use crate::journal::format;
 #[doc(hidden)]
 pub use batch::commands_of;

@@ -33,8 +33,6 @@ use crate::outbox::Outbox;
 use alloc::vec::Vec;
 use fields::BodyReader;
 
-pub use crate::compat::names::paxos_wire::*;
-
 /// The version of the frames; another one is refused.
 pub const VERSION: u8 = 2;
 /// Length of the header in bytes.

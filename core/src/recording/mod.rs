@@ -5,7 +5,6 @@
 
 mod header;
 
-pub use crate::compat::names::recording::*;
 pub use header::RecordingHeader;
 pub use seedfast_runtime::recording::{
     MAGIC, RecordingEnd, RecordingEntry, RecordingSource, Replay, ReplayDifference, ReplayedTurn, Sink,

@@ -76,7 +76,6 @@ const OTHERS: &[(&str, &str)] = &[
     ("scenarios", "runtime-sim harness sim kv core"),
     ("replay", "campaign sim runtime boundary"),
     ("seedfast", "build-stamp replay scenarios init linux containers campaign sim core"),
-    ("stamp", "build-stamp"),
     ("conformance", "core"),
     ("testkit", "core"),
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.
@@ -98,7 +97,7 @@ const PROTOCOL_BUILDS: [(&str, &str); 6] = [
     ("sim", "node runtime-real replay zerocopy"),
     ("sim,serve", "rustls"),
     // Every feature but the two for Tokio.
-    ("default,seeded-std,tls,jepsen,completions", "tokio"),
+    ("default,seeded-std,tls,jepsen", "tokio"),
     ("serve,tokio-node", "sim harness campaign rustls"),
 ];
 
@@ -107,7 +106,7 @@ const WITHOUT_PROGRAMS: [&[&str]; 2] =
     [&["-p", "seedfast-protocol"], &["-p", "seedfast", "--no-default-features", "--features", "contracts"]];
 /// The crates, and the features of crates, that these leave out.
 const ONLY_FOR_PROGRAMS: &str = "requests linux kernel languages containers init compcol sha1_smol";
-/// What a protocol leaves out besides. `seedfast` was released with these commands in every build.
+/// What a protocol leaves out besides. `seedfast` has these commands in every build.
 const FURTHER_COMMANDS: &str = "campaign/jepsen";
 
 /// All dependencies of the core: crates that are `no_std`.

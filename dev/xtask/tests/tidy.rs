@@ -39,7 +39,7 @@ fn walk(directory: &Path) -> Vec<String> {
         files.iter().map(|path| path.strip_prefix(root()).expect("it lies in it").display().to_string());
     let kept = directories.iter().filter(|path| {
         let name = path.file_name().unwrap_or_default();
-        name != "target" && name != ".git" && !path.is_symlink()
+        name != "target" && name != ".git"
     });
     names.chain(kept.flat_map(|path| walk(path))).collect()
 }
@@ -136,11 +136,9 @@ fn processes_are_described_in_technical_terms() {
         "lives",
     ];
     let mut found = Vec::new();
-    // Released names stay as they are. These files define or list them, and `released` occur in other files too.
-    let exempt = [file!(), "LICENSE", "docs/simulating/upgrading.md", "/compat/"];
-    let released = ["peers_heard", "\"peers heard", "log.lives", "pub(crate) lives:"];
+    let exempt = [file!(), "LICENSE"];
     for (name, text) in files(|name| !exempt.iter().any(|part| name.contains(part))) {
-        let text = released.iter().fold(text.to_lowercase(), |text, name| text.replace(name, ""));
+        let text = text.to_lowercase();
         for (number, line) in text.lines().enumerate() {
             let word = line.split(|c: char| !c.is_alphabetic()).find(|word| vague.contains(word));
             found.extend(word.map(|word| format!("{name}:{}: {word}", number + 1)));

@@ -30,8 +30,6 @@
 
 use crate::history::{Function, History, Key, Operation, OperationEnd, ReadValue};
 
-pub use crate::compat::linearizable_appends::*;
-
 /// The reads of one key.
 #[derive(Clone, Default)]
 struct Witness {

@@ -6,8 +6,6 @@
 
 use seedfast_sim::__private::BTreeSet;
 
-pub use crate::compat::linearizable_general::*;
-
 /// A sequential object.
 pub trait SequentialModel {
     /// The type of its state.

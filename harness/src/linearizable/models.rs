@@ -4,8 +4,6 @@
 use super::general::{SequentialModel, TimedCall};
 use crate::history::{Function, History, Key, Operation, OperationEnd, ReadValue};
 
-pub use crate::compat::linearizable_models::*;
-
 /// A call of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ListCall {

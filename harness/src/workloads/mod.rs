@@ -11,9 +11,6 @@ pub(crate) mod source;
 mod writers;
 
 #[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::compat::workloads::OperationSource;
-#[doc(hidden)]
 pub use request::WorkloadRequest;
 #[doc(hidden)]
 pub use source::NextOperation;

@@ -8,7 +8,6 @@
 
 use crate::{Limits, resp};
 
-pub use crate::compat::names::native_frame::*;
 #[doc(inline)]
 pub use seedfast_runtime::__private::frame::{
     FramedRequest, InvalidFrame, LONGEST_ANSWER, LONGEST_REQUEST, find_request, put_answer, put_request,

@@ -13,7 +13,6 @@ pub mod client;
 pub mod frame;
 pub(crate) mod serve;
 
-pub use crate::compat::names::native::*;
 pub use call::Client;
 #[doc(inline)]
 pub use seedfast_runtime::__private::Connections;

@@ -7,8 +7,6 @@ use crate::integer;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-pub use crate::compat::names::resp_answer::*;
-
 /// The maximum depth of nested arrays.
 pub const DEEPEST: usize = 8;
 /// The maximum length of a line in bytes.

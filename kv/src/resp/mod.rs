@@ -21,7 +21,6 @@ pub mod table;
 pub mod translate;
 pub mod write;
 
-pub use crate::compat::names::resp::*;
 pub use parse::{Args, Limits, Parser, ProtocolError};
 pub use slot::slot_of;
 pub use write::{ReplyWriter, RespVersion};

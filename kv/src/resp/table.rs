@@ -3,8 +3,6 @@
 
 use CommandName::*;
 
-pub use crate::compat::names::resp_table::*;
-
 /// The supported commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each is the command of that name")]

@@ -15,8 +15,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use seedfast_core::codec::{Reader, Write};
 
-pub use crate::compat::names::resp_translate::*;
-
 /// Properties of a translated command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Translation {

@@ -7,8 +7,6 @@ use crate::integer::Decimal;
 use alloc::vec::Vec;
 use core::fmt::{self, Display, Write};
 
-pub use crate::compat::names::resp_write::*;
-
 /// The RESP version of a connection. It is 2 until the client sends `HELLO 3`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RespVersion {

@@ -1,5 +1,4 @@
-//! Monitoring over HTTP/1.1: `GET` or `HEAD` of `/live`, `/ready` (or `/livez`, `/readyz`, as in Kubernetes),
-//! `/stoppable` or `/metrics`.
+//! Monitoring over HTTP/1.1: `GET` or `HEAD` of `/livez`, `/readyz`, `/ready`, `/stoppable` or `/metrics`.
 //!
 //! Each connection serves one request. Any other request, and any request longer than 8 KiB, gets an error status.
 

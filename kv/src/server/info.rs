@@ -1,7 +1,6 @@
 //! The texts of `INFO`, `SEEDFAST STATUS` and `/metrics`.
 
 use super::service::{COUNTERS, RespService};
-use crate::compat::FORMER_COUNTERS;
 use alloc::string::String;
 use core::fmt::Write;
 use seedfast_core::__private::MetricWriter;
@@ -75,7 +74,7 @@ fn clients(service: &RespService, text: &mut String) {
 }
 
 fn stats(service: &RespService, text: &mut String) {
-    for (counter, name, _) in COUNTERS.iter().chain(FORMER_COUNTERS) {
+    for (counter, name, _) in COUNTERS {
         let _ = write!(text, "total_{name}:{}\r\n", service.count(*counter));
     }
 }
@@ -125,7 +124,7 @@ pub fn status(service: &RespService) -> String {
     };
     let _ = writeln!(text, "uptime: {} s", service.uptime());
     let _ = writeln!(text, "clients: {}", service.connected());
-    for (counter, name, _) in COUNTERS.iter().chain(FORMER_COUNTERS) {
+    for (counter, name, _) in COUNTERS {
         let _ = writeln!(text, "{}: {}", name.replace('_', " "), service.count(*counter));
     }
     service.each_status(&mut text);
@@ -135,7 +134,7 @@ pub fn status(service: &RespService) -> String {
 /// Returns the text of `/metrics` in Prometheus's format.
 pub fn metrics(service: &RespService) -> String {
     let mut text = String::new();
-    for (counter, name, help) in COUNTERS.iter().chain(FORMER_COUNTERS) {
+    for (counter, name, help) in COUNTERS {
         let name = ["seedfast_", name, "_total"].concat();
         MetricWriter::begin(&mut text, &name, "counter", help).sample(&[], service.count(*counter));
     }

@@ -28,7 +28,6 @@ pub mod service;
 mod transaction;
 pub mod watch;
 
-pub use crate::compat::names::server::*;
 pub use connection::serve;
 pub use service::{Counter, Limits, Member, RespService, Settings};
 pub use watch::watch;

@@ -19,8 +19,6 @@ use seedfast_core::client::{Response, Status};
 use seedfast_core::{Buffer, ClusterId, GroupId, Instant, NodeId, Now, invariant};
 use seedfast_runtime::__private::{ClientRights, PasswordVerdict};
 
-pub use crate::compat::names::server_service::*;
-
 /// A replica as clients reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {

@@ -39,7 +39,7 @@ fn check(service: &RespService, request: &str, status: &str, body: &str) {
 #[test]
 fn live_and_ready_report_the_state() {
     let service = service(Limits::DEFAULT);
-    check(&service, "GET /live HTTP/1.1\r\nHost: a\r\n\r\n", "200 OK", "live\n");
+    check(&service, "GET /livez HTTP/1.1\r\nHost: a\r\n\r\n", "200 OK", "live\n");
     check(&service, "GET /ready?x=1 HTTP/1.0\r\n\r\n", "200 OK", "ready\n");
     check(&service, "HEAD /ready HTTP/1.1\r\nhost: a\r\nAccept: */*\r\n\r\n", "200 OK", "");
     service.set_ready(|| Err("the journal is being read".into()));
@@ -50,55 +50,55 @@ fn live_and_ready_report_the_state() {
     service.set_ready(|| Ok(()));
     service.set_leader(GROUP, Some(NodeId(2)));
     check(&service, ready, "200 OK", "ready\n");
-    check(&service, "GET /live HTTP/1.1\r\nHost: a\r\n\r\n", "200 OK", "live\n");
+    check(&service, "GET /livez HTTP/1.1\r\nHost: a\r\n\r\n", "200 OK", "live\n");
 }
 
 #[test]
 fn every_form_of_a_request_in_rfc_9112_is_accepted() {
     let service = service(Limits::DEFAULT);
     for request in [
-        "GET http://a/live HTTP/1.1\r\nHost: b\r\n\r\n",
-        "GET HTTPS://[::1]:9100/live?to=http://b/ready HTTP/1.1\r\nHost:\r\n\r\n",
-        "\r\n\r\nGET /live HTTP/1.1\r\nHost: a\r\n\r\n",
-        "GET /live HTTP/1.0\n\n",
-        "GET /live HTTP/1.1\nHost: a\n\r\n",
-        "GET /live HTTP/1.2\r\nHost: a\r\n\r\n",
+        "GET http://a/livez HTTP/1.1\r\nHost: b\r\n\r\n",
+        "GET HTTPS://[::1]:9100/livez?to=http://b/ready HTTP/1.1\r\nHost:\r\n\r\n",
+        "\r\n\r\nGET /livez HTTP/1.1\r\nHost: a\r\n\r\n",
+        "GET /livez HTTP/1.0\n\n",
+        "GET /livez HTTP/1.1\nHost: a\n\r\n",
+        "GET /livez HTTP/1.2\r\nHost: a\r\n\r\n",
     ] {
         check(&service, request, "200 OK", "live\n");
     }
-    assert!(ask(&service, b"GET /live HTTP/1.0\r\nMonth: M\xe4rz\r\n\r\n", 1).0.starts_with("HTTP/1.1 200"));
-    assert!(ask(&service, "GET http://a?/live HTTP/1.0\r\n\r\n", 1).0.starts_with("HTTP/1.1 404"));
+    assert!(ask(&service, b"GET /livez HTTP/1.0\r\nMonth: M\xe4rz\r\n\r\n", 1).0.starts_with("HTTP/1.1 200"));
+    assert!(ask(&service, "GET http://a?/livez HTTP/1.0\r\n\r\n", 1).0.starts_with("HTTP/1.1 404"));
 }
 
 #[test]
 fn other_requests_are_refused() {
     let service = service(Limits::DEFAULT);
-    let other = "there are /live, /ready, /stoppable and /metrics\n";
+    let other = "there are /livez, /readyz, /ready, /stoppable and /metrics\n";
     check(&service, "GET / HTTP/1.1\r\nHost: a\r\n\r\n", "404 Not Found", other);
-    check(&service, "GET /live/ HTTP/1.1\r\nHost: a\r\n\r\n", "404 Not Found", other);
+    check(&service, "GET /livez/ HTTP/1.1\r\nHost: a\r\n\r\n", "404 Not Found", other);
     let method = "only GET and HEAD are answered here\n";
-    check(&service, "POST /live HTTP/1.1\r\nHost: a\r\n\r\n", "405 Method Not Allowed", method);
-    check(&service, "get /live HTTP/1.1\r\nHost: a\r\n\r\n", "405 Method Not Allowed", method);
+    check(&service, "POST /livez HTTP/1.1\r\nHost: a\r\n\r\n", "405 Method Not Allowed", method);
+    check(&service, "get /livez HTTP/1.1\r\nHost: a\r\n\r\n", "405 Method Not Allowed", method);
     let bad = "that is no HTTP/1.1 request\n";
     for request in [
-        "GET /live HTTP/1.1\r\n\r\n",
-        "GET /live HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n",
-        "GET /live HTTP/1.1\r\nHost : a\r\n\r\n",
-        "GET /live HTTP/1.1\r\nHost: a\r\nnonsense\r\n\r\n",
-        "GET  /live HTTP/1.1\r\nHost: a\r\n\r\n",
-        "GET /live\r\n\r\n",
+        "GET /livez HTTP/1.1\r\n\r\n",
+        "GET /livez HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n",
+        "GET /livez HTTP/1.1\r\nHost : a\r\n\r\n",
+        "GET /livez HTTP/1.1\r\nHost: a\r\nnonsense\r\n\r\n",
+        "GET  /livez HTTP/1.1\r\nHost: a\r\n\r\n",
+        "GET /livez\r\n\r\n",
         "\r\nnonsense\r\n\r\n",
-        "GET http://a/live HTTP/1.1\r\n\r\n",
+        "GET http://a/livez HTTP/1.1\r\n\r\n",
     ] {
         check(&service, request, "400 Bad Request", bad);
     }
     let version = "only HTTP/1.1 is supported\n";
-    check(&service, "GET /live HTTP/2.0\r\nHost: a\r\n\r\n", "505 HTTP Version Not Supported", version);
-    let long = format!("GET /live HTTP/1.1\r\nHost: {}", "a".repeat(9000));
+    check(&service, "GET /livez HTTP/2.0\r\nHost: a\r\n\r\n", "505 HTTP Version Not Supported", version);
+    let long = format!("GET /livez HTTP/1.1\r\nHost: {}", "a".repeat(9000));
     let why = "the request is longer than 8 KiB\n";
     check(&service, &long, "431 Request Header Fields Too Large", why);
     assert_eq!(
-        ask(&service, "GET /live HTTP/1.1\r\nHost: a\r\n", 1),
+        ask(&service, "GET /livez HTTP/1.1\r\nHost: a\r\n", 1),
         (String::new(), true),
         "it left before it asked"
     );

@@ -5,7 +5,6 @@ use seedfast_campaign::duration::human;
 use seedfast_campaign::identity::{self, BuildIdentity};
 use seedfast_campaign::text::{Paint, count, grouped};
 use seedfast_scenarios::explore::{CrashCase, CrashViolation, ExplorerTally, model_name};
-use seedfast_scenarios::probes::former_number;
 use serde_json::{Map, Value, json};
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -157,9 +156,7 @@ pub(crate) fn replayed(
 /// Returns the JSON object on one line.
 pub(crate) fn json(setting: &ExploreSettings, found: &Exploration) -> String {
     let total = &found.total;
-    let mut rows: Map<String, Value> =
-        total.met().map(|(row, times)| (row.to_string(), json!(times))).collect();
-    rows.extend(total.met().filter_map(|(row, times)| Some((former_number(row)?.to_owned(), json!(times)))));
+    let rows: Map<String, Value> = total.met().map(|(row, times)| (row.to_string(), json!(times))).collect();
     let object = json!({
         "explored": "journal",
         "models": setting.models.iter().map(|model| model_name(*model)).collect::<Vec<_>>(),

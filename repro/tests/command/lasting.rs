@@ -79,7 +79,7 @@ fn a_former_regression_fails_until_its_former_or_its_present_kind_is_known() {
 }
 
 #[test]
-fn a_subcommand_is_no_key_except_in_a_former_known_line() {
+fn a_subcommand_is_no_key() {
     let scratch = project("lasting-subcommand");
     let app = "import os\ndef greet():\n    try: call('CLIENT SETINFO')\n    except OSError: os._exit(1)\n";
     scratch.put("app.py", [include_str!("lasting/workers.py"), app].concat());
@@ -90,8 +90,4 @@ fn a_subcommand_is_no_key_except_in_a_former_known_line() {
     let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
     let start = "tests (fault at a request): CLIENT";
     assert_eq!(strings(&found["signatures"], "kind"), [format!("{start} SETINFO at greet in app.py")]);
-    for (key, code) in [(", on key SETINFO", 0), ("", 0), (", on key SETNAME", 1)] {
-        make_known(&scratch, &format!("a = '^{start} at greet in app.py{key}$'"));
-        in_directory(&scratch, EXPLORE).exits(code);
-    }
 }

@@ -23,7 +23,6 @@ mod explore;
 mod failure_records;
 mod fakes;
 mod fault_wording;
-mod former;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod image_writer;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]

@@ -386,11 +386,8 @@ fn a_plain_password_damages_no_name_and_no_known_line() {
     );
     run(&scratch, "keep named.repro").exits(0);
     fs::remove_dir_all(scratch.file("seedfast-regressions")).unwrap();
-    // Release 0.1.4 printed the second.
-    for line in [line, &line.replace("test_", "***_")] {
-        scratch.put("c.toml", format!("{cluster}[known]\n{line}"));
-        run(&scratch, CAMPAIGN).exits(0);
-    }
+    scratch.put("c.toml", format!("{cluster}[known]\n{line}"));
+    run(&scratch, CAMPAIGN).exits(0);
 }
 
 #[test]

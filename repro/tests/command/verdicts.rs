@@ -366,19 +366,12 @@ fn a_kept_missing_timeout_fails_until_it_is_fixed_or_known() {
 }
 
 #[test]
-fn a_known_line_with_the_frame_of_a_java_library_still_covers_its_error() {
+fn the_kind_of_a_failure_has_no_frame_of_a_java_library() {
     let scratch = Scratch::new("verdicts-java-frames");
     let stack = "java.lang.AssertionError: twice\n\tat org.junit.Assert.fail(Assert.java:89)\n\tat Shop.pay(Shop.java:4)\n";
     scratch.put("stack", stack);
     let cluster = "faults = []\ntest.t = { files = ['stack'], command = 'cat stack; exit 1' }";
-    for (rest, code) in [
-        ("twice at Shop.pay", 0),
-        ("twice at org.junit.Assert.fail", 0),
-        ("twice at org.junit.Assert.fail, Shop.pay", 0),
-        ("twice at org.junit.Assert.fail, Shop.ship", 1),
-        ("twice at Shop.ship", 1),
-        ("never at org.junit.Assert.fail", 1),
-    ] {
+    for (rest, code) in [("twice at Shop.pay", 0), ("twice at Shop.ship", 1)] {
         scratch.put("c.toml", format!("{cluster}\nknown.ours = '^t: AssertionError: {rest}$'"));
         in_directory(&scratch, "run c.toml --seeds 0..1 -j1 --no-shrink").exits(code);
     }

@@ -35,8 +35,6 @@ use std::path::Path;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-pub use crate::compat::names::device::*;
-
 /// How a device is written, and how writes are made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteStrategy {

@@ -35,8 +35,6 @@ use crate::codec::{long, word};
 use crate::id::{ClusterId, GroupId};
 use alloc::vec::Vec;
 
-pub use crate::compat::names::journal_frame::*;
-
 /// The bytes "SFJR" with which, after its checksum, every record begins.
 pub const MAGIC: u32 = u32::from_le_bytes(*b"SFJR");
 /// The format version that this code writes, and the highest that it reads.

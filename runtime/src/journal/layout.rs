@@ -8,8 +8,6 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
 
-pub use crate::compat::names::journal_layout::*;
-
 /// Every offset and length of the format is a multiple of this, in bytes: a cache line.
 pub const GRAIN: u64 = 64;
 /// Minimum size in bytes of the place for one metadata copy. The size is a power of two.

@@ -36,7 +36,6 @@ mod write_buffer;
 #[doc(hidden)]
 pub mod writer;
 
-pub use crate::compat::names::journal::*;
 pub use layout::{DeviceOrigin, FormatError, Identity, Layout, Options, format};
 #[doc(hidden)]
 pub use {

@@ -31,8 +31,6 @@ use reads::{CHUNK, ReadQueue, ReadResult};
 use repair::{erase, rewrite_marks};
 use snapshot::SnapshotScan;
 
-pub use crate::compat::names::journal_recovery::*;
-
 /// Maximum number of reads in flight with [`Recovery::with_read_ahead`].
 const READ_AHEAD: u32 = 16;
 /// An interrupted transfer is read up to this many bytes, or up to the size of the log if that is larger.

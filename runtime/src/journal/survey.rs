@@ -13,8 +13,6 @@ use super::refusal::Refusal;
 use super::row::Rows;
 use crate::storage::{Geometry, Range};
 
-pub use crate::compat::names::journal_survey::*;
-
 /// How recovery classifies a frame of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {

@@ -29,8 +29,6 @@ use alloc::collections::VecDeque;
 use checkpoint::Update;
 use group::Group;
 
-pub use crate::compat::names::journal_writer::*;
-
 /// The log has no room left, not even in the reserve for promises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full;

@@ -27,8 +27,6 @@ use core::future::poll_fn;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
 
-pub use crate::compat::names::runtime_drive::*;
-
 /// Maximum number of inputs from one source in a burst, so that an open batch never waits long.
 const MAX_INPUTS: usize = 1024;
 /// Maximum number of bursts without a wait before the other tasks of the thread run. A process whose next input is

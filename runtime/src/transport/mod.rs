@@ -25,7 +25,6 @@ mod properties;
 mod refused;
 pub(crate) mod registry;
 
-pub use crate::compat::names::transport::*;
 #[doc(hidden)]
 pub use backoff::Backoff;
 #[doc(hidden)]

@@ -44,8 +44,6 @@ use seedfast_core::random::mix;
 use seedfast_kv::Limits;
 use seedfast_sim::{Fault, Nanos, Network, Plan, Scenario, Scene};
 
-pub use crate::compat::names::full_stack::*;
-
 /// The whole stack under every fault.
 pub const FULL_STACK: Mix = Mix::new(
     "full-stack",

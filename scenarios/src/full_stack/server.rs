@@ -15,8 +15,6 @@ use seedfast_kv::slot_map::SlotMap;
 use std::cell::OnceCell;
 use std::rc::Rc;
 
-pub use crate::compat::names::full_stack_server::*;
-
 /// Returns the address on which `node` listens for clients of the native protocol.
 pub fn address(node: NodeId) -> String {
     format!("{node}:7000")

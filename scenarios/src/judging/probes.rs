@@ -3,8 +3,6 @@
 use seedfast_core::journal::Row;
 use seedfast_sim::Probe;
 
-pub use crate::compat::probes::{former_name, former_number};
-
 /// The probes of the protocol and their meanings, in alphabetical order. A test compares this list with the sources.
 const PROTOCOL: &[(&str, &str)] = &[
     ("accept-repeated", "An accept was sent again."),

@@ -12,8 +12,6 @@ use seedfast_core::{Start, WallTime};
 use std::cell::RefCell;
 use std::rc::Rc;
 
-pub use crate::compat::names::recorded::*;
-
 /// A recording in progress.
 type Growing = Rc<RefCell<Vec<u8>>>;
 

@@ -38,7 +38,6 @@ use seedfast_core::{Buffer, Duration, Instant, NodeId, SessionId};
 use seedfast_kv::Command;
 use seedfast_sim::{ClientId, Cut, Disk, Fault, Loss, Network, NoTrace, Schedule, Target, World};
 
-pub use crate::compat::names::story::*;
 pub use scene::{StoryEvent, StoryResponse, StorySettings};
 
 /// The key of the list that stories append to.
@@ -69,18 +68,6 @@ impl Story {
     /// that was not durable, and timeouts differ by milliseconds.
     pub fn with_settings(nodes: u8, seed: u64, settings: StorySettings) -> Self {
         Story::of(nodes, seed, settings, None)
-    }
-
-    #[doc(hidden)]
-    #[deprecated = "use `applied`"]
-    pub fn applied_slots(&self, node: u8) -> u64 {
-        self.scene.node(node).slots
-    }
-
-    #[doc(hidden)]
-    #[deprecated = "`StorySettings` has what a story can set"]
-    pub fn config(&self, node: u8) -> seedfast_core::paxos::Config {
-        scene::config(self.nodes, node, self.scene.settings)
     }
 
     /// Creates a cluster whose replicas run `machine`, or the store if there is none.

@@ -68,8 +68,6 @@ use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Disk, Fault, Loss, Target};
 use std::fmt::Write as _;
 
-pub use crate::compat::names::story_script::*;
-
 /// The reason why a script cannot be run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScriptError {

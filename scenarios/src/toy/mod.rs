@@ -24,8 +24,6 @@ use seedfast_core::random::Random;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Cut, Disk, Fault, Loss, Network, Plan, Scenario, Scene, Schedule, Target, Timed, Turns};
 
-pub use crate::compat::names::toy::*;
-
 /// Number of nodes. Every node votes.
 pub const NODES: usize = 3;
 /// Number of equal votes that decide.

@@ -79,11 +79,6 @@ impl Monitor {
         }
         let mut metric = |name: &str, help: &str, value: u64| begin(text, name, help).sample(&[], value);
         metric(
-            "peers_heard",
-            "Deprecated: use seedfast_peers_connected.",
-            self.mesh.connected_peers().len() as u64,
-        );
-        metric(
             "peers_connected",
             "Peers whose stream to this node is open.",
             self.mesh.connected_peers().len() as u64,

@@ -81,7 +81,6 @@ impl LogStatistics {
             Some(log.incarnations.map_or((incarnation, incarnation), |(low, high)| {
                 (low.min(incarnation), high.max(incarnation))
             }));
-        log.lives = log.incarnations;
         self.end = header.position + header.padded();
         match RecordKind::of(header.kind) {
             Some(RecordKind::Promise) => log.kinds.promises += 1,

@@ -164,8 +164,6 @@ pub(crate) struct LogReport {
     pub(crate) segments_used: u64,
     /// The lowest and the highest incarnation that wrote any of these records.
     pub(crate) incarnations: Option<(u32, u32)>,
-    /// The same under its name in 0.1.0.
-    pub(crate) lives: Option<(u32, u32)>,
     /// The frames that do not count.
     pub(crate) aside: Aside,
 }

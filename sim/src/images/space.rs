@@ -99,12 +99,6 @@ pub struct Space {
 }
 
 impl Space {
-    #[doc(hidden)]
-    #[deprecated = "use `visit`"]
-    pub fn everything(&self) -> Vec<Choice> {
-        self.units.iter().map(|unit| Choice { at: unit.at, version: unit.count }).collect()
-    }
-
     pub(super) fn begin(&mut self, width: usize, newest: Option<u32>) {
         self.width = width;
         self.units.clear();

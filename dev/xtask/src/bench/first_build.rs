@@ -56,7 +56,9 @@ pub(super) fn service(runs: u64, against: &str, figures: &mut Figures) -> TaskRe
 /// Measures the README's first command.
 pub(super) fn run(runs: u64, against: &str, figures: &mut Figures) -> TaskResult {
     in_turns(runs, against, |tree| {
-        tree.time(RUN, figures, || ExpectedVerdict::HELD.of(&mut tree.command(MAIN_JOB, tree.checkout)).map(drop))
+        tree.time(RUN, figures, || {
+            ExpectedVerdict::HELD.of(&mut tree.command(MAIN_JOB, tree.checkout)).map(drop)
+        })
     })?;
     compare(RUN, figures);
     Ok(())

@@ -66,7 +66,9 @@ fn released_server(directory: &Path) -> TaskResult<PathBuf> {
     let _ = fs::remove_dir_all(&source);
     shell::text(shell::command("mkdir").arg("-p").arg(&source))?;
     shell::text(shell::command("git").args(["archive", COMMIT, "--output"]).arg(&archive)).or_else(|_| {
-        cannot(format!("this clone lacks the commit {COMMIT} of release {VERSION}: run `git fetch --unshallow`"))
+        cannot(format!(
+            "this clone lacks the commit {COMMIT} of release {VERSION}: run `git fetch --unshallow`"
+        ))
     })?;
     // With the time of their commit, cargo would take the files for those that it built last.
     shell::text(shell::command("tar").args(["--touch", "-xf"]).arg(&archive).current_dir(&source))?;

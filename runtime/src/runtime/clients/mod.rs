@@ -189,13 +189,6 @@ impl Clients {
         shared.forecast.is_some().then_some(shared.limits)
     }
 
-    #[doc(hidden)]
-    #[deprecated = "`poll_within` returns what waits"]
-    pub fn is_waiting(&self) -> bool {
-        let table = self.0.borrow();
-        !table.turns.is_empty() || !table.notifications.is_empty()
-    }
-
     /// Number of requests without a response, over all connections.
     pub fn in_flight(&self) -> usize {
         self.0.borrow().owed.count

@@ -43,8 +43,6 @@ use seedfast_core::{Duration, Instant, NodeId, SessionId};
 use seedfast_sim::{ClientInput, ClientOutbox, ClientOutput, Violation};
 use std::collections::VecDeque;
 
-pub use crate::compat::names::client::*;
-
 /// A request that was sent for the first time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SentRequest {

@@ -8,8 +8,6 @@ use seedfast_kv::integer::{Decimal, parse};
 use seedfast_kv::{Command, Error, Limits, Reply};
 use std::collections::BTreeMap;
 
-pub use crate::compat::names::client_operations::*;
-
 /// Whether an operation is read-only, and how it is then executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadMode {

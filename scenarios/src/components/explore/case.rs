@@ -23,8 +23,6 @@ use seedfast_sim::images::Choice;
 use std::fmt;
 use std::str::FromStr;
 
-pub use crate::compat::names::explore_case::*;
-
 /// The first line of the format that this build writes, and the only format that it reads.
 pub const FORMAT: &str = "seedfast explore journal, format 1";
 

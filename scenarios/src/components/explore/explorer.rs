@@ -18,8 +18,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// More bursts than any explored journal needs to become idle.
 const MOST_BURSTS: usize = 1_000;
 
-pub use crate::compat::names::explore_explorer::*;
-
 /// Purposes of random draws. Each purpose has its own independent stream.
 const STEPS: u64 = 10;
 const IMAGES: u64 = 20;

@@ -49,7 +49,6 @@ pub mod tally;
 #[cfg(test)]
 mod tests;
 
-pub use crate::compat::names::explore::*;
 pub use case::CrashCase;
 pub use explorer::{Crash, CrashViolation, Explorer, Limits};
 pub use ledger::{BrokenRule, Rule};

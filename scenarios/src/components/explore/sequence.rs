@@ -7,8 +7,6 @@ use seedfast_sim::images::CrashModel;
 use std::fmt;
 use std::str::FromStr;
 
-pub use crate::compat::names::explore_sequence::*;
-
 /// The device model and the journal's layout. The device never exceeds 4 KiB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {

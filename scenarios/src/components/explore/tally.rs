@@ -2,8 +2,6 @@
 
 use seedfast_core::journal::{Row, Rows};
 
-pub use crate::compat::names::explore_tally::*;
-
 /// Counters summed over sequences.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExplorerTally {

@@ -19,8 +19,6 @@ use seedfast_core::paxos::observe::VoteSeen;
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_sim::__private::BTreeSet;
 
-pub use crate::compat::names::oracles_durability::*;
-
 #[derive(Clone, Copy, Default)]
 struct Vote {
     /// The ballot of the vote; [`Ballot::ZERO`] if there is none.

@@ -63,8 +63,6 @@ pub use step::{By, ProtocolStep};
 
 use seedfast_sim::Violation;
 
-pub use crate::compat::names::oracles::*;
-
 /// The result of an oracle: `Ok`, or the violated invariant.
 pub type Verdict = Result<(), Violation>;
 

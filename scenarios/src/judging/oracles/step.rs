@@ -9,8 +9,6 @@ use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::{Incarnation, Instant, NodeId, ObservationKind, PeerSet, SessionId, WallTime};
 use std::fmt;
 
-pub use crate::compat::names::oracles_step::*;
-
 /// The exclusive upper bound of slots. No run reaches it: an observation with a higher slot is corrupt, and its table
 /// entries would exhaust the memory.
 pub const MOST_SLOTS: u64 = 1 << 20;

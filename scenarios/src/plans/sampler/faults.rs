@@ -6,8 +6,6 @@ use seedfast_core::paxos::wire::kind;
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Target};
 use std::ops::Range;
 
-pub use crate::compat::names::sampler_faults::*;
-
 /// Draws the leader or any node as the target of a fault.
 pub fn any_target(draw: &mut Draw, nodes: u8) -> Target {
     if draw.percent(40) { Target::Focus } else { Target::Node(draw.node(nodes)) }

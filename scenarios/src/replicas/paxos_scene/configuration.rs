@@ -13,8 +13,6 @@ use seedfast_kv::Limits;
 use seedfast_kv::shipped::{self, SMALLEST};
 use seedfast_sim::{Formatted, Schedule};
 
-pub use crate::compat::names::paxos_scene::*;
-
 /// Size of a journal segment, in bytes. A small journal has segments of half this size.
 const SEGMENT: u64 = 16 << 10;
 /// An area that holds more than the 64 KiB from which on the quota takes snapshots to measure a state.
