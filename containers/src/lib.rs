@@ -1,4 +1,6 @@
-//! Reads container images and Compose files. It is a part of `seedfast-linux`, and has no stable interface.
+//! Reads container images and Compose files. It is a part of `seedfast-linux`.
+//!
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
 
 pub mod compose;
 pub mod image;

@@ -1,5 +1,7 @@
 //! Derives a program's help, completions, manual page and reference from the definitions of its flags.
 //!
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
+//!
 //! `seedfast` and `seedfast-kv` share this crate. It is no part of their public interface.
 #![forbid(unsafe_code)]
 

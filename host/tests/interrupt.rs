@@ -69,7 +69,7 @@ fn program() -> ExitCode {
     let stuck =
         Cluster::new().named("stuck").spin_limit(Duration::from_secs(600)).clients::<()>("spin", 1, spin);
     let picky = idle().as_nodes_of(Picky(idle()), "/data/disk").named("picky");
-    seedfast::cli::main(&[Box::leak(Box::new(stuck)), Box::leak(Box::new(picky)), &Unshrinkable])
+    seedfast_campaign::cli::main(&[Box::leak(Box::new(stuck)), Box::leak(Box::new(picky)), &Unshrinkable])
 }
 
 fn start(directory: &Path, arguments: &str) -> Child {

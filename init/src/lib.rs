@@ -1,5 +1,7 @@
 //! The command `init`, which writes a first cluster file for a project and tries it.
 //!
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
+//!
 //! It is a crate so that it can be compiled without the optimisation that `seedfast` needs. It is no public interface.
 #![forbid(unsafe_code)]
 

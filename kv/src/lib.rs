@@ -1,6 +1,8 @@
 //! A linearizable key-value service: the state machine that the simulator's scenarios run, and that a RESP server
 //! serves.
 //!
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
+//!
 //! The commands (strings, counters, append-only lists, operations on several keys, compare-and-set) have the semantics
 //! of Redis and a compact binary encoding of their own. Text is parsed once, by the server that receives it, and never
 //! by the state machine.

@@ -1,5 +1,7 @@
 //! A model of Linux on which unmodified programs run as the nodes of a simulated cluster.
 //!
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
+//!
 //! Tests depend on `seedfast-host`, which re-exports this crate and has the guide. The model is a crate of its own
 //! because the command `seedfast` needs it too, and `seedfast-host` depends on that package.
 

@@ -1,5 +1,7 @@
 //! The attribute `#[seedfast::test]`. It only rewrites: everything that it means is done by `seedfast::check`.
 //!
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
+//!
 //! Tokens are read by hand. A function without arguments is all that there is to read, and a parser of Rust would take
 //! longer to build than everything else here.
 #![forbid(unsafe_code)]

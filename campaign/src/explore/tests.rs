@@ -3,12 +3,16 @@
 use super::NumberedSchedules;
 use super::options::ExplorationBounds;
 use super::space::ScheduleSpace;
-use crate::prelude::*;
 use crate::run::rerun::Subject;
-use seedfast_boundary::{Durability, GroupId, Incarnation, Kind, OperationId, Range, Step};
+use seedfast_boundary::{
+    Buffer, DeviceId, Durability, Duration, GroupId, Incarnation, Input, Kind, NodeId, Now, OperationId,
+    Outbox, PeerSet, Process, Range, Start, Step, TimerId,
+};
+use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_scenarios::library::STEADY;
+use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::trace::{Event, EventKind};
-use seedfast_sim::{Disk, Network, NoTrace, RunRequest, World};
+use seedfast_sim::{Disk, Network, NoTrace, RunRequest, Scenario, World};
 use std::collections::BTreeSet;
 use twox_hash::XxHash3_128;
 

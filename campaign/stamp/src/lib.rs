@@ -1,6 +1,8 @@
 //! Determines the identity of a build from git or cargo's package, the compiler and the sources, and passes it to the
 //! crate of a build script as variables `SEEDFAST_*`. Unavailable parts are `unknown`; the build does not fail.
 //!
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
+//!
 //! Cargo recompiles that crate and all above it whenever a watched file changes. So only the topmost crate watches git and
 //! the replicated core, and none watches a directory into which tests write.
 

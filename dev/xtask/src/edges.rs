@@ -53,8 +53,7 @@ const SIMULATOR: &[(&str, &str)] = &[
     ("languages", "sim boundary"),
     ("kernel", "languages sim boundary"),
     ("linux", "requests kernel languages containers campaign harness sim boundary"),
-    // Only its feature `full` needs `seedfast`.
-    ("host", "linux campaign harness sim boundary seedfast"),
+    ("host", "linux campaign harness sim boundary"),
 ];
 
 /// The other crates: the replicated core, its simulation, and the tools of this repository.
@@ -75,7 +74,10 @@ const OTHERS: &[(&str, &str)] = &[
     ("runtime-sim", "sim runtime boundary"),
     ("scenarios", "runtime-sim harness sim kv core"),
     ("replay", "campaign sim runtime boundary"),
-    ("seedfast", "build-stamp replay scenarios init linux containers campaign sim core"),
+    (
+        "seedfast",
+        "build-stamp replay scenarios init linux containers campaign harness sim core typed boundary",
+    ),
     ("conformance", "core"),
     ("testkit", "core"),
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.
@@ -85,8 +87,8 @@ const OTHERS: &[(&str, &str)] = &[
     ("xtask", "torture guest server kv core"),
 ];
 
-/// The two dependency lines that give a user the simulator alone.
-const LEAN: [&[&str]; 2] = [&["-p", "seedfast-host", "--no-default-features"], &["-p", "seedfast-campaign"]];
+/// The builds of the simulator alone.
+const LEAN: [&[&str]; 2] = [&["-p", "seedfast-host", "--all-features"], &["-p", "seedfast-campaign"]];
 
 /// The crates that no build of a user's protocol compiles.
 const NEVER_IN_A_PROTOCOL: &str = "core kv server linux kernel languages requests";

@@ -38,7 +38,7 @@ mod tools;
 mod why;
 mod workloads;
 
-use seedfast::text::Console;
+use seedfast_campaign::text::Console;
 use seedfast_host::prelude::*;
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};
 use seedfast_sim::{Fault, Plan, RunRequest, Timed, Violation};
@@ -123,6 +123,7 @@ fn sleep(millis: u64) {
 fn command_line(cluster: &'static Cluster, arguments: &[&str]) -> (u8, String) {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
-    let code = seedfast::cli::run_with(&[cluster], ["seedfast"].iter().chain(arguments), &mut console);
+    let code =
+        seedfast_campaign::cli::run_with(&[cluster], ["seedfast"].iter().chain(arguments), &mut console);
     (code, String::from_utf8_lossy(&[out, err].concat()).into_owned())
 }

@@ -1,5 +1,6 @@
-//! The simulated kernel of a node, and the platform that runs its threads. It is a part of `seedfast-linux`, and has no
-//! stable interface.
+//! The simulated kernel of a node, and the platform that runs its threads. It is a part of `seedfast-linux`.
+//!
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
 //!
 //! An item is `pub` only if `seedfast-linux` needs it, so that the compiler still finds unused code.
 

@@ -1,6 +1,6 @@
 //! The requests between unmodified programs: `wire` decodes them, and `faults` injects and judges a fault at each.
 //!
-//! This crate is a part of `seedfast-linux`, and has no stable interface.
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
 #![forbid(unsafe_code)]
 
 mod faults;

@@ -1,4 +1,4 @@
-//! What a protocol, its scenario and its judges need: `use seedfast::prelude::*`.
+//! What scenarios and their judges need: `use seedfast::prelude::*`.
 
 pub use seedfast_boundary::wal::{Wal, WalError, WalEvent};
 pub use seedfast_boundary::{
@@ -10,5 +10,4 @@ pub use seedfast_harness::rules::{FaultRole, FaultRule, FaultShape};
 pub use seedfast_harness::sampler::generic::FaultFamily;
 pub use seedfast_sim::scope::DeviationKind;
 pub use seedfast_sim::{Scenario, Schedule};
-#[cfg(feature = "typed")]
 pub use seedfast_typed::{Context, PendingRequests, ReplyTo, Typed, TypedProcess, TypedWal, TypedWalEvent};
