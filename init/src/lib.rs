@@ -17,11 +17,7 @@ mod sources;
 mod spare;
 mod trial;
 
-use command::{InitSteps, run_with};
-use seedfast_campaign::cli::Console;
-use seedfast_campaign::user_error::UserError;
 use seedfast_languages::__private::projects::lack_of;
-use std::path::Path;
 
 const CLUSTER_FILE: &str = "cluster.toml";
 const SCHEMA_FILE: &str = "cluster.schema.json";
@@ -107,14 +103,6 @@ fn quoted(text: &str) -> String {
 
 fn quoted_array(texts: &[String]) -> String {
     format!("[{}]", Vec::from_iter(texts.iter().map(|text| quoted(text))).join(", "))
-}
-
-/// Runs the command, and returns its exit code.
-///
-/// # Errors
-/// If the directory has a cluster file, or cannot be written.
-pub fn run(directory: &Path, schema: &str, console: &mut Console<'_>) -> Result<u8, UserError> {
-    run_with(directory, schema, InitSteps { command: &[], uses_suite: true, tries_draft: true }, console)
 }
 
 #[doc(hidden)]

@@ -1,6 +1,6 @@
 //! What a protocol, its simulation and its `main` need: `use seedfast::prelude::*`.
 //!
-//! It never grows, because a further name could clash with one of a program. Import newer items by their names.
+//! Import the other items by their names.
 //!
 //! The items of [`simulation`](crate::simulation), and those for faults, judges and scenarios, need the feature `sim`.
 

@@ -7,8 +7,8 @@
 use seedfast_core::machine::StateMachine;
 use seedfast_core::random::{Random, mix};
 use seedfast_core::{Input, Instant, Now, Outbox, Process, WallTime, codec::Malformed};
+use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_scenarios::full_stack::servers::ShippedServers;
-use seedfast_scenarios::process_cluster::ProcessCluster;
 use seedfast_scenarios::replicated::Replicated;
 use seedfast_scenarios::sampler::generic::FaultFamily;
 use seedfast_sim::{NoTrace, RunRequest, Scenario, World};

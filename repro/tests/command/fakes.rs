@@ -2,7 +2,7 @@
 //! must distinguish.
 
 use seedfast::cli;
-use seedfast::text::Console;
+use seedfast::cli::Console;
 use seedfast_core::random::Random;
 use seedfast_core::{
     Duration, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, PeerSet, Process, TimerId,

@@ -100,7 +100,7 @@ fn failures_that_are_not_shown_run_once() {
 #[test]
 fn default_reruns_become_rarer_whatever_the_jobs() {
     let sampled = |seeds: std::ops::Range<u64>, percent| {
-        seeds.filter(|seed| seedfast::seeds::is_sampled(*seed, percent)).count()
+        seeds.filter(|seed| seedfast_campaign::seeds::is_sampled(*seed, percent)).count()
     };
     let by_default = 1 + sampled(16..100, 10) + sampled(100..200, 2);
     for (flags, reruns) in [("-j1", by_default), ("-j3", by_default), ("--rerun 10", 1 + sampled(1..200, 10))]

@@ -2,7 +2,7 @@
 
 use crate::fakes::{Scratch, remove_fields, saved_campaign, seedfast};
 use seedfast::cli;
-use seedfast::text::Console;
+use seedfast::cli::Console;
 use serde_json::Value;
 
 fn json(arguments: &[&str]) -> (u8, Value) {
@@ -194,7 +194,7 @@ fn mismatches_are_reported_once_for_each_scenario() {
 
 #[test]
 fn the_first_seed_of_each_scenario_is_always_run_twice() {
-    let seed = (0..).map(|block| block * 5 + 3).find(|seed| !seedfast::seeds::is_sampled(*seed, 10));
+    let seed = (0..).map(|block| block * 5 + 3).find(|seed| !seedfast_campaign::seeds::is_sampled(*seed, 10));
     let seeds = seed.map(|seed| format!("{seed}..{}", seed + 1)).expect("nine in ten are not sampled");
     let run = |more: &[&str]| seedfast(&[&["run", "own-randomness", "--seeds", &seeds], more].concat());
     for jobs in ["1", "3"] {

@@ -1,7 +1,7 @@
 //! The text of a program reaches no log as a command of the CI system, and advised commands survive a shell.
 
 use crate::fakes::{self, Scratch, read_text, seedfast_over};
-use seedfast::text::Console;
+use seedfast::cli::Console;
 use seedfast_core::{Input, NodeId, Now, Outbox, Process};
 use seedfast_sim::{Plan, Scenario, Scene, Seen, Violation};
 use std::process::Command;

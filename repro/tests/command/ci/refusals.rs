@@ -2,8 +2,8 @@
 
 use super::{cases, expected};
 use crate::fakes::{self, Ran, Scratch, read_text, saved_campaign, seedfast_over};
-use seedfast::campaign::{Campaign, CampaignError};
-use seedfast::seeds::{SeedRange, Shard};
+use seedfast_campaign::campaign::{Campaign, CampaignError};
+use seedfast_campaign::seeds::{SeedRange, Shard};
 use seedfast_sim::{Plan, Scenario, Scene};
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering};
