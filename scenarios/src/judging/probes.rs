@@ -123,7 +123,7 @@ const PROTOCOL: &[(&str, &str)] = &[
 ];
 
 /// The probes of a log that is short of space, which the scenario `replica` reports too.
-pub(crate) const OF_SPACE: [&str; 6] = [
+pub const OF_SPACE: [&str; 6] = [
     "candidate-without-room",
     "log-rewritten",
     "no-room-to-lead",

@@ -2,9 +2,9 @@
 //!
 //! As unit tests, these would have the scenes and their replicas compiled a second time.
 
-use seedfast_scenarios::__private::{OF_SPACE, REPLICA};
-use seedfast_scenarios::component::{JOURNAL, STORE};
+use seedfast_scenarios::component::{JOURNAL, REPLICA, STORE};
 use seedfast_scenarios::full_stack::{CONNECTIONS, FULL_STACK, shipped};
+use seedfast_scenarios::probes::OF_SPACE;
 use seedfast_scenarios::transport::TRANSPORT;
 use seedfast_sim::{NoTrace, Outcome, Scenario, World};
 
@@ -27,7 +27,7 @@ fn components_pass_and_are_deterministic() {
 #[test]
 fn a_replica_alone_reaches_every_probe_of_space() {
     let outcomes = [0, 1, 2].map(|seed| run(&REPLICA, seed));
-    for &name in OF_SPACE {
+    for name in OF_SPACE {
         assert!(outcomes.iter().any(|outcome| outcome.probes.contains_key(name)), "{name}");
     }
 }

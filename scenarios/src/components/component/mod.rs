@@ -47,7 +47,7 @@ pub const JOURNAL: Component = Component {
 };
 
 /// See `replica`.
-pub(crate) const REPLICA: Component = Component {
+pub const REPLICA: Component = Component {
     name: "replica",
     about: "a replica alone: sessions, frames, snapshots and settings at and beyond their limits",
     numbers: replica::numbers,
