@@ -1,6 +1,6 @@
 //! What only the crates of Seedfast need of this one. It may change in any release.
 
-use crate::{ConnectionId, ControlCommand, Incarnation, Input, NodeId, OperationId, Outbox, PeerSet};
+use crate::{ConnectionId, Incarnation, NodeId, OperationId, Outbox, PeerSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -79,38 +79,4 @@ pub fn with_notes(out: &mut Outbox, turn: impl FnOnce(&mut Outbox)) -> Vec<HostN
     out.notes = Some(Vec::new());
     turn(out);
     out.notes.take().unwrap_or_default()
-}
-
-/// A notice of the transport: this many bytes have left the queue towards a peer, including the headers of frames.
-///
-/// It is an input, so that a recording has it. [`Input`] cannot grow, so it travels as a command on the connection 0,
-/// which no client has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct QueueRelease {
-    pub peer: NodeId,
-    pub bytes: u64,
-}
-
-impl QueueRelease {
-    /// Bytes that a frame takes in a queue in addition to its length.
-    pub const FRAME_HEADER: usize = 32;
-    /// A queue holds this many times the limit of a frame.
-    pub const FRAMES: usize = 8;
-    const PREFIX: &[u8] = b"\0queue released";
-
-    /// Returns the notice as an input.
-    pub fn input(self) -> Input {
-        let bytes = [Self::PREFIX, &[self.peer.0], &self.bytes.to_le_bytes()].concat().into();
-        Input::Control(ControlCommand { connection: ConnectionId(0), bytes })
-    }
-
-    /// Returns the notice that an input is, if any.
-    #[inline]
-    pub fn of(input: &Input) -> Option<Self> {
-        let Input::Control(ControlCommand { connection: ConnectionId(0), bytes }) = input else {
-            return None;
-        };
-        let (peer, bytes) = bytes.strip_prefix(Self::PREFIX)?.split_first()?;
-        Some(QueueRelease { peer: NodeId(*peer), bytes: u64::from_le_bytes(bytes.try_into().ok()?) })
-    }
 }

@@ -7,7 +7,7 @@ use crate::id::{
 use crate::storage::{Completion, Geometry, Range};
 use alloc::vec::Vec;
 
-/// One input. A process receives one in each turn.
+/// One input. A process receives one in each turn. A later release may add kinds, which a process can safely ignore.
 ///
 /// ```
 /// # use seedfast_boundary::*;
@@ -20,6 +20,8 @@ use alloc::vec::Vec;
 // A tag of its own is faster to match than one that the compiler hides in a field. If it is shorter than a word, the rest
 // of an input is copied in misaligned pieces, and reading its fields has to wait for the copy.
 #[repr(u64)]
+// Code of other crates that has to handle every kind denies `clippy::wildcard_enum_match_arm`, so CI finds it for a new one.
+#[non_exhaustive]
 pub enum Input {
     /// The first input of every incarnation.
     Start(Start),
@@ -87,6 +89,9 @@ pub enum Input {
         /// The range that was written.
         range: Range,
     },
+    /// Bytes have left the queue towards a peer. Only the transport of a protocol's node reports this, and a typed
+    /// process receives [`Writable`](Self::Writable) instead.
+    QueueRelease(QueueRelease),
 }
 
 /// What a process receives when an incarnation of it starts.
@@ -126,6 +131,36 @@ pub struct ControlCommand {
     pub bytes: Buffer,
 }
 
+/// A notice of the transport that bytes have left the queue towards a peer. It is an input, so that a recording has it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QueueRelease {
+    /// The receiver of the queue.
+    pub peer: NodeId,
+    /// The number of bytes, including the headers of frames.
+    pub bytes: u64,
+}
+
+impl QueueRelease {
+    /// Bytes that a frame takes in a queue in addition to its length.
+    pub const FRAME_HEADER: usize = 32;
+    /// A queue holds this many times the limit of a frame.
+    pub const FRAMES: usize = 8;
+    const PREFIX: &[u8] = b"\0queue released";
+
+    /// Returns the form in which recordings and traces store the notice: a command on connection 0, which no client has.
+    pub fn encode(self) -> ControlCommand {
+        let bytes = [Self::PREFIX, &[self.peer.0], &self.bytes.to_le_bytes()].concat().into();
+        ControlCommand { connection: ConnectionId(0), bytes }
+    }
+
+    /// Returns the notice that a stored command [encodes](Self::encode), if any.
+    pub fn decode(command: &ControlCommand) -> Option<Self> {
+        let ControlCommand { connection: ConnectionId(0), bytes } = command else { return None };
+        let (peer, bytes) = bytes.strip_prefix(Self::PREFIX)?.split_first()?;
+        Some(QueueRelease { peer: NodeId(*peer), bytes: u64::from_le_bytes(bytes.try_into().ok()?) })
+    }
+}
+
 impl Input {
     /// Returns another handle to the input's bytes. A driver keeps it during the turn, and recycles it afterwards.
     #[inline(always)]
@@ -151,6 +186,7 @@ impl Input {
             Input::Closed { .. } => "closed",
             Input::Control(_) => "control",
             Input::Landed { .. } => "landed",
+            Input::QueueRelease(_) => "queue-release",
         }
     }
 }

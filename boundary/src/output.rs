@@ -12,6 +12,7 @@ use crate::time::Instant;
 #[derive(Clone, Debug, PartialEq, Eq)]
 // A tag of its own is faster to match than one that the compiler hides in a field.
 #[repr(u8)]
+// Unlike `Input`, it is exhaustive: a driver that ignored a new effect would lose it silently.
 pub enum Output {
     /// Send one frame to every member of `to`. It may be lost without notice.
     Send {

@@ -122,6 +122,7 @@ impl AsyncNode {
 }
 
 /// Passes an input to the device, stream or timer that it belongs to.
+#[deny(clippy::wildcard_enum_match_arm)]
 fn deliver(inner: &Inner, input: Input) {
     match input {
         Input::Receive { from, frame, .. } => inner.chunk(Path::Peer(from), &frame),
@@ -131,8 +132,9 @@ fn deliver(inner: &Inner, input: Input) {
         Input::Closed { connection } => inner.break_path(Path::Client(connection)),
         // The world never runs out of room to send, an operator connects to async code over a stream, and no memory
         // was granted.
-        Input::Writable { .. } | Input::Control(_) | Input::Landed { .. } => {}
+        Input::Writable { .. } | Input::QueueRelease(_) | Input::Control(_) | Input::Landed { .. } => {}
         Input::Start(_) | Input::EndOfBurst => {}
+        _ => unreachable!("the input `{}` has no receiver", input.name()),
     }
 }
 

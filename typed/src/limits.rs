@@ -1,8 +1,7 @@
 //! The limits of a node, and its account of the queues towards its peers.
 
 use crate::prepared::TO_ITSELF;
-use seedfast_boundary::__private::QueueRelease;
-use seedfast_boundary::{NodeId, Output, PeerSet};
+use seedfast_boundary::{NodeId, Output, PeerSet, QueueRelease};
 
 /// Maximum length of an encoded request in bytes. Its frame of 2 MiB also holds a session and a sequence number.
 pub const MAX_REQUEST: usize = (2 << 20) - 16;

@@ -12,7 +12,7 @@ use crate::links::{LINK_TIMEOUT, OrderedLinks};
 use crate::metrics::MetricSet;
 use crate::prepared::take_own_messages;
 use crate::timers::LeasedTimerIds;
-use seedfast_boundary::__private::{HostNote, OWN_MESSAGES, QueueRelease, note};
+use seedfast_boundary::__private::{HostNote, OWN_MESSAGES, note};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
     Duration, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process,
@@ -296,7 +296,7 @@ pub struct Typed<P> {
     random: Random,
     loopback: LoopbackQueue,
     queues: QueueAccount,
-    /// Whether the host sends [`QueueRelease`]s. Otherwise the queues count as empty after each burst.
+    /// Whether the host sends [`Input::QueueRelease`]. Otherwise the queues count as empty after each burst.
     has_transport: bool,
     messaging: Messaging,
     links: Option<Box<OrderedLinks>>,
@@ -411,7 +411,7 @@ impl<P: TypedProcess> Typed<P> {
                 cx.timer_ids.fired(id);
                 protocol.timer(id, cx);
             }
-            Input::Control(_) if let Some(release) = QueueRelease::of(&input) => {
+            Input::QueueRelease(release) => {
                 if cx.queues.release(release) {
                     protocol.input(Input::Writable { peer: release.peer }, cx);
                 }

@@ -104,6 +104,7 @@ fn step(step: &Step) -> TracedStep<'_> {
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) fn cause(input: &Input) -> TurnCause<'_> {
     let message = UNNUMBERED;
     match *input {
@@ -134,6 +135,10 @@ pub(crate) fn cause(input: &Input) -> TurnCause<'_> {
             TurnCause::Control { connection: command.connection.0, bytes: &command.bytes }
         }
         Input::Landed { from, region, range } => TurnCause::Landed { from: from.0, region, range },
+        Input::QueueRelease(release) => {
+            TurnCause::QueueRelease { peer: release.peer.0, bytes: release.bytes }
+        }
+        _ => unreachable!("the input `{}` has no printed form", input.name()),
     }
 }
 

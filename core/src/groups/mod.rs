@@ -170,6 +170,7 @@ impl<P: Process> Groups<P> {
 }
 
 impl<P: Process> Process for Groups<P> {
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         // A single group shares nothing, so it pays for no translation.
         if let [only] = &mut self.processes[..] {
@@ -192,12 +193,13 @@ impl<P: Process> Process for Groups<P> {
                 let (index, command) = self.addressee(&command).unwrap_or((0, command));
                 self.run(index, now, Input::Control(command), out);
             }
-            Input::Writable { .. } | Input::Closed { .. } => {
+            Input::Writable { .. } | Input::Closed { .. } | Input::QueueRelease(_) => {
                 (0..self.processes.len()).for_each(|index| self.run(index, now, input.clone(), out));
             }
             Input::EndOfBurst => self.end_burst(now, out),
             // No group has granted access to its memory.
             Input::Landed { .. } => {}
+            _ => unreachable!("the input `{}` has no group", input.name()),
         }
     }
 

@@ -14,8 +14,7 @@ pub(crate) use front_end::ClientFrontEnd;
 pub(crate) use roster::NodeRoster;
 pub(crate) use screen::{NodeScreen, ScreenedNode};
 
-use seedfast_boundary::__private::QueueRelease;
-use seedfast_boundary::{Duration, PeerSet};
+use seedfast_boundary::{Duration, PeerSet, QueueRelease};
 use seedfast_runtime::__private::frame::{LONGEST_ANSWER, LONGEST_REQUEST};
 use seedfast_runtime::__private::report_queues;
 use seedfast_runtime::runtime::Runtime;

@@ -5,7 +5,7 @@ use crate::codec::{Malformed, Reader, Write};
 use crate::id::{
     ClusterId, ConnectionId, GroupId, Incarnation, Kind, NodeId, OperationId, SessionId, TimerId,
 };
-use crate::input::{ControlCommand, Input, Start};
+use crate::input::{ControlCommand, Input, QueueRelease, Start};
 use crate::storage::{Completion, Failure, Geometry, Media, Range};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -22,6 +22,7 @@ const WRITABLE: u8 = 0x18;
 const LANDED: u8 = 0x19;
 
 /// Appends the tag and the content.
+#[deny(clippy::wildcard_enum_match_arm)]
 pub fn put(bytes: &mut Vec<u8>, input: &Input) {
     match input {
         Input::Start(start) => put_start(bytes, start),
@@ -52,11 +53,8 @@ pub fn put(bytes: &mut Vec<u8>, input: &Input) {
             bytes.u8(CLOSED);
             bytes.u64(connection.0);
         }
-        Input::Control(ControlCommand { connection, bytes: command }) => {
-            bytes.u8(CONTROL);
-            bytes.u64(connection.0);
-            bytes.block(command);
-        }
+        Input::Control(command) => put_command(bytes, command),
+        Input::QueueRelease(release) => put_command(bytes, &release.encode()),
         Input::Writable { peer } => bytes.bytes(&[WRITABLE, peer.0]),
         Input::Landed { from, region, range } => {
             bytes.bytes(&[LANDED, from.0]);
@@ -64,7 +62,14 @@ pub fn put(bytes: &mut Vec<u8>, input: &Input) {
             bytes.u64(range.at);
             bytes.u64(range.length);
         }
+        _ => unreachable!("the input `{}` has no encoding", input.name()),
     }
+}
+
+fn put_command(bytes: &mut Vec<u8>, command: &ControlCommand) {
+    bytes.u8(CONTROL);
+    bytes.u64(command.connection.0);
+    bytes.block(&command.bytes);
 }
 
 fn put_start(bytes: &mut Vec<u8>, start: &Start) {
@@ -146,10 +151,11 @@ pub fn take(tag: u8, reader: &mut Reader<'_>, whole: &Buffer) -> Result<Input, M
             bytes: reader.block_of(whole)?,
         },
         CLOSED => Input::Closed { connection: ConnectionId(reader.u64()?) },
-        CONTROL => Input::Control(ControlCommand {
-            connection: ConnectionId(reader.u64()?),
-            bytes: reader.block_of(whole)?,
-        }),
+        CONTROL => {
+            let command =
+                ControlCommand { connection: ConnectionId(reader.u64()?), bytes: reader.block_of(whole)? };
+            QueueRelease::decode(&command).map_or(Input::Control(command), Input::QueueRelease)
+        }
         WRITABLE => Input::Writable { peer: NodeId(reader.u8()?) },
         LANDED => Input::Landed {
             from: NodeId(reader.u8()?),
@@ -215,6 +221,24 @@ fn take_completion(reader: &mut Reader<'_>, whole: &Buffer) -> Result<Completion
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn decoded(stored: &[u8]) -> Input {
+        let whole = Buffer::copy_from(&stored[1..]);
+        take(stored[0], &mut Reader::new(&whole), &whole).unwrap()
+    }
+
+    #[test]
+    fn a_queue_release_is_stored_as_a_command_on_connection_0() {
+        let release = Input::QueueRelease(QueueRelease { peer: NodeId(2), bytes: 0x0504 });
+        let mut stored = Vec::new();
+        put(&mut stored, &release);
+        assert_eq!(stored, b"\x17\0\0\0\0\0\0\0\0\x18\0\0\0\0queue released\x02\x04\x05\0\0\0\0\0\0");
+        assert_eq!(decoded(&stored), release);
+
+        // The same bytes from a client remain its command.
+        stored[1] = 1;
+        assert!(matches!(decoded(&stored), Input::Control(_)));
+    }
 
     #[test]
     fn zeros_at_the_end_are_counted_to_the_last_one() {

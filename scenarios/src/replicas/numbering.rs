@@ -196,6 +196,7 @@ struct Renumbered {
 }
 
 impl Renumbered {
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn input(&mut self, input: &mut Input) {
         let numbering = &self.numbering;
         match input {
@@ -209,6 +210,7 @@ impl Renumbered {
             Input::Receive { from, .. } | Input::Writable { peer: from } | Input::Landed { from, .. } => {
                 *from = numbering.number(*from);
             }
+            Input::QueueRelease(release) => release.peer = numbering.number(release.peer),
             // On a real machine, a process never receives a completion of an earlier incarnation.
             Input::Completed { op, .. } if numbering.uncounted => {
                 op.incarnation = Incarnation(u32::from(op.incarnation == self.incarnation));
@@ -232,6 +234,7 @@ impl Renumbered {
                     command.bytes = change.to_string().into_bytes().into();
                 }
             }
+            _ => unreachable!("the input `{}` has no translation", input.name()),
         }
     }
 

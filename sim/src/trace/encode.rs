@@ -7,8 +7,8 @@ use super::{MAGIC, Placement, RemoteAction, TraceSink, tag};
 use crate::disk::SurvivingWrite;
 use fields::{Fields, TraceBuffer};
 use seedfast_boundary::{
-    Completion, Durability, Failure, GroupId, Input, Kind, Media, Now, ObservationKind, OperationId, PeerSet,
-    Range, Step,
+    Completion, ControlCommand, Durability, Failure, GroupId, Input, Kind, Media, Now, ObservationKind,
+    OperationId, PeerSet, Range, Step,
 };
 use std::ops::ControlFlow;
 use twox_hash::XxHash3_128;
@@ -112,6 +112,7 @@ impl Trace {
 
     /// A process takes a turn.
     #[inline(always)]
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn turn(
         &mut self,
         at: u64,
@@ -194,12 +195,8 @@ impl Trace {
                     self.buffer.extend_from_slice(&geometry.capacity.to_le_bytes());
                 }
             }
-            Input::Control(command) => {
-                let mut fields = self.begin_turn(tag::CONTROL, head);
-                fields.u64(command.connection.0);
-                fields.end();
-                self.block(&command.bytes);
-            }
+            Input::Control(command) => self.command_turn(head, command),
+            Input::QueueRelease(release) => self.command_turn(head, &release.encode()),
             Input::Writable { peer } => {
                 let mut fields = self.begin_turn(tag::WRITABLE, head);
                 fields.u8(peer.0);
@@ -213,7 +210,15 @@ impl Trace {
                 fields.u64(range.length);
                 fields.end();
             }
+            _ => unreachable!("the input `{}` has no record", input.name()),
         }
+    }
+
+    fn command_turn(&mut self, head: TurnHead, command: &ControlCommand) {
+        let mut fields = self.begin_turn(tag::CONTROL, head);
+        fields.u64(command.connection.0);
+        fields.end();
+        self.block(&command.bytes);
     }
 
     /// A slow turn ends and its outputs take effect.

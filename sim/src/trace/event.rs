@@ -345,6 +345,13 @@ pub enum TurnCause<'a> {
         /// The peer.
         peer: u8,
     },
+    /// Bytes have left the queue towards a peer. Only the recording of a deployed node has such turns.
+    QueueRelease {
+        /// The peer.
+        peer: u8,
+        /// The number of bytes.
+        bytes: u64,
+    },
     /// A peer wrote into granted memory.
     Landed {
         /// The peer that wrote.

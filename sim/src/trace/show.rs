@@ -99,6 +99,7 @@ impl fmt::Display for TurnCause<'_> {
             TurnCause::Closed { connection } => write!(f, "closed        connection {connection}"),
             TurnCause::Control { bytes, .. } => write!(f, "control       {}", shown_bytes(bytes)),
             TurnCause::Writable { peer } => write!(f, "writable      n{peer}"),
+            TurnCause::QueueRelease { peer, bytes } => write!(f, "queue-release n{peer} {bytes} bytes"),
             TurnCause::Landed { from, region, range } => {
                 write!(f, "landed        from n{from} region {region} at {}+{}", range.at, range.length)
             }

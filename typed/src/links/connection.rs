@@ -2,8 +2,7 @@
 
 use super::frame::{FramePurpose, LinkFrame, OVERHEAD};
 use super::{CONTROL, LINK_TIMEOUT, LinkEvent, LinkTurn, retry_delay};
-use seedfast_boundary::__private::QueueRelease;
-use seedfast_boundary::{Duration, Instant, Kind};
+use seedfast_boundary::{Duration, Instant, Kind, QueueRelease};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Maximum time for which an acknowledgement waits for a message that could carry it.

@@ -3,8 +3,7 @@
 use super::{Context, Typed, TypedProcess};
 use crate::links::frame::OVERHEAD;
 use crate::links::{LINK_TIMER, LinkEvent, OrderedLinks};
-use seedfast_boundary::__private::QueueRelease;
-use seedfast_boundary::{GroupId, Input, NodeId, Now, Outbox};
+use seedfast_boundary::{GroupId, Input, NodeId, Now, Outbox, QueueRelease};
 
 impl<P: TypedProcess> Typed<P> {
     fn links(&mut self) -> &mut OrderedLinks {
@@ -26,7 +25,7 @@ impl<P: TypedProcess> Typed<P> {
             }
             Input::Timer { id: LINK_TIMER } => self.links().timer(timeout, now.monotonic, out),
             // Acknowledgements make room, not the transport.
-            _ if QueueRelease::of(&input).is_some() => {}
+            Input::QueueRelease(_) => {}
             input => self.enter(now, out, |protocol, cx| Self::dispatch(protocol, input, cx)),
         }
         while let Some((peer, event)) = self.links().next_event() {

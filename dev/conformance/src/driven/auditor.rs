@@ -218,7 +218,7 @@ impl Process for Auditor {
                 }
             }
             Input::Writable { .. } => {}
-            Input::Control(_) | Input::Landed { .. } => self.breaks("this input was never requested".into()),
+            _ => self.breaks(format!("`{}` was never requested", input.name())),
         }
     }
 }

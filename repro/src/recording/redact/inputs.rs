@@ -46,6 +46,7 @@ impl Learned<'_> {
 
     /// Returns the redacted input. `read` is the range whose bytes a completion returns, if it returns any, and whether
     /// nothing had been written before.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn redact(&mut self, input: &Input, read: Option<(Range, bool)>) -> Input {
         match input {
             Input::Receive { from, kind, group, frame } => {
@@ -73,7 +74,7 @@ impl Learned<'_> {
                 redacted.bytes = blank(&command.bytes);
                 Input::Control(redacted)
             }
-            // Every variant is named, so that code with a new one does not compile until its redaction is defined here.
+            // Every variant is named, so that a new one is never copied until its redaction is defined here.
             Input::Start(_)
             | Input::Timer { .. }
             | Input::EndOfBurst
@@ -81,7 +82,9 @@ impl Learned<'_> {
             | Input::Closed { .. }
             | Input::Control(_)
             | Input::Writable { .. }
-            | Input::Landed { .. } => input.clone(),
+            | Input::Landed { .. }
+            | Input::QueueRelease(_) => input.clone(),
+            _ => unreachable!("the input `{}` has no redaction", input.name()),
         }
     }
 

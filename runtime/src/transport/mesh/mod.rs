@@ -296,7 +296,7 @@ impl<R: Runtime> Mesh<R> {
     }
 }
 
-/// Makes a mesh send [`QueueRelease`](seedfast_boundary::__private::QueueRelease)s to its process.
+/// Makes a mesh send [`QueueRelease`](seedfast_boundary::QueueRelease)s to its process.
 pub fn report_queues<R: Runtime>(mesh: &Mesh<R>) {
     mesh.shared.state.borrow_mut().unreleased = vec![0; MAX_NODES];
 }

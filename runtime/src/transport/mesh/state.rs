@@ -19,7 +19,7 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::task::{Context, Poll, Waker};
-use seedfast_boundary::__private::QueueRelease;
+use seedfast_boundary::QueueRelease;
 
 /// Maximum number of spare buffers for incoming frames.
 const SPARE: usize = 1024;
@@ -345,7 +345,7 @@ impl<R: Runtime> MeshState<R> {
         // Without a stream, a process that refills the queue at each notice would spin.
         if bytes >= peer.frame_limit as usize && peer.contact.is_reached && !is_muted {
             *unreleased -= bytes;
-            self.inbox.push_back(QueueRelease { peer: node, bytes: bytes as u64 }.input());
+            self.inbox.push_back(Input::QueueRelease(QueueRelease { peer: node, bytes: bytes as u64 }));
             self.wake_driver();
         }
     }
