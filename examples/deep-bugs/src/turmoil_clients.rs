@@ -3,7 +3,9 @@
 use crate::clients::{BenchRequest, BenchResponse};
 use crate::subjects::SubjectNodes;
 use seedfast_boundary::{Duration, Instant, NodeId, Process, SessionId};
-use seedfast_harness::history::{Function, History, Key, OperationEnd, OperationIndex, ReadValue};
+use seedfast_harness::checkers::{
+    ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, check,
+};
 use seedfast_harness::sampler::{Draw, SECOND};
 use seedfast_sim::{ClientId, ClientInput, ClientOutbox, Violation};
 use seedfast_typed::PendingRequests;
@@ -15,7 +17,8 @@ pub const SETTLE: u64 = 10 * SECOND;
 
 struct Client {
     draw: Draw,
-    pending: PendingRequests<OperationIndex>,
+    /// The number of each request's operation in the history.
+    pending: PendingRequests<u32>,
     leader: Option<NodeId>,
 }
 
@@ -23,12 +26,12 @@ pub struct StoreScene {
     factory: SubjectNodes,
     batch: usize,
     clients: BTreeMap<ClientId, Client>,
-    history: History,
+    history: ClientHistory,
     /// The first line about each term and each index.
     lines: BTreeMap<(&'static str, u64), String>,
     pub leader: Option<NodeId>,
     /// The first operation after the heal.
-    healed: Option<OperationIndex>,
+    healed: Option<u32>,
     pub has_recovered: bool,
 }
 
@@ -38,7 +41,7 @@ impl StoreScene {
             factory,
             batch,
             clients: BTreeMap::new(),
-            history: History::default(),
+            history: ClientHistory::default(),
             lines: BTreeMap::new(),
             leader: None,
             healed: None,
@@ -85,15 +88,23 @@ impl StoreScene {
                 let (number, key) =
                     (self.history.operations().len() as u64, client.draw.between(0, 1) as u16);
                 let any = NodeId(client.draw.node(3));
-                let (to, function, request) = match client.draw.percent(40) {
+                let (to, function, argument, request) = match client.draw.percent(40) {
                     true => (
                         client.leader.take().unwrap_or(any),
-                        Function::Write { value: number },
+                        "write",
+                        Datum::from(number),
                         BenchRequest::Put(key, number),
                     ),
-                    false => (any, Function::Read, BenchRequest::Get(key)),
+                    false => (any, "read", Datum::Null, BenchRequest::Get(key)),
                 };
-                let operation = self.history.invoke(now.as_nanos(), number, Key::Register(key), function);
+                let operation = self.history.invoke(
+                    now.as_nanos(),
+                    EntrySource::Unknown,
+                    number,
+                    function,
+                    u64::from(key).into(),
+                    argument,
+                );
                 let (sequence, bytes) = client.pending.begin(&request, operation, out.buffer());
                 out.request(to, SessionId::NONE, sequence, bytes);
                 return out.timer(0, Some(now + Duration::from_millis(client.draw.one_of(&[50, 200, 1000]))));
@@ -102,21 +113,20 @@ impl StoreScene {
                 let Some((operation, response)) = client.pending.finish(&bytes) else {
                     return;
                 };
-                let end = match response {
+                let (outcome, result) = match response {
                     BenchResponse::Written => {
                         client.leader = Some(node);
                         self.has_recovered |= self.healed.is_some_and(|first| first <= operation);
-                        OperationEnd::Written
+                        (CompletionType::Ok, Datum::Null)
                     }
-                    BenchResponse::Value(value) => OperationEnd::Read(ReadValue::Register(value)),
+                    BenchResponse::Value(value) => (CompletionType::Ok, value.into()),
                     BenchResponse::Refused(leader) => {
                         client.leader = leader.map(NodeId);
-                        OperationEnd::Fail
+                        (CompletionType::Fail, Datum::Null)
                     }
-                    BenchResponse::InDoubt => OperationEnd::Info,
+                    BenchResponse::InDoubt => (CompletionType::Info, Datum::Null),
                 };
-                self.history.explain(operation, node, None);
-                self.history.end(now.as_nanos(), operation, end);
+                self.history.complete(now.as_nanos(), EntrySource::Unknown, operation, outcome, result);
             }
             _ => {}
         }
@@ -124,11 +134,15 @@ impl StoreScene {
     }
 
     pub fn heal(&mut self) {
-        self.healed = Some(OperationIndex(self.history.operations().len() as u32));
+        self.healed = Some(self.history.operations().len() as u32);
     }
 
     pub fn finish(&self) -> Result<(), Violation> {
-        seedfast_harness::linearizable::judge(&self.history, |_| true)?;
+        let analysis =
+            check(&self.history, ConsistencyModel::Linearizable).expect("it has only reads and writes");
+        if let Some(violation) = analysis.violation() {
+            return Err(violation);
+        }
         if !self.has_recovered {
             return Err(Violation {
                 invariant: "commits".into(),

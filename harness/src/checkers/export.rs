@@ -4,8 +4,7 @@ use super::{ClientHistory, Datum};
 use std::fmt::Write as _;
 
 impl ClientHistory {
-    /// Exports one JSON object for each entry, with the fields of
-    /// [`History::json_lines`](crate::history::History::json_lines). A null key is left out.
+    /// Exports one JSON object for each entry, in Jepsen's format. A null key is left out.
     pub fn json_lines(&self) -> String {
         let mut lines = String::new();
         for (operation, is_completion) in self.entries() {

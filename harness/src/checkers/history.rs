@@ -1,7 +1,6 @@
 //! The history that every checker reads, whether it comes from a workload, from printed lines or from a file.
 
 use super::Datum;
-use crate::history::{Cause, Function, History, OperationEnd, ReadValue};
 use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -265,45 +264,5 @@ impl ClientHistory {
     /// Returns the error that names an operation and what is wrong with it.
     pub fn malformed(&self, number: u32, why: &str) -> MalformedHistory {
         MalformedHistory { operation: Some(number), what: format!("{}: {why}", self.describe(number)) }
-    }
-}
-
-/// Operations keep their numbers. The length that an append returned and the contents of commands are not converted.
-impl From<&History> for ClientHistory {
-    fn from(typed: &History) -> ClientHistory {
-        let mut history = ClientHistory::default();
-        for entry in typed.entries() {
-            let number = entry.operation.0;
-            let operation = &typed.operations()[number as usize];
-            let (f, argument) = match operation.function {
-                Function::Read => ("read", Datum::Null),
-                Function::Write { value } => ("write", value.into()),
-                Function::Cas { old, new } => ("cas", Datum::list([old, new])),
-                Function::Delete => ("delete", Datum::Null),
-                Function::Append { value } => ("append", value.into()),
-                Function::Command { .. } => ("command", Datum::Null),
-            };
-            let Some((_, end)) = operation.ended.as_ref().filter(|_| entry.end) else {
-                let key = Datum::Text(operation.key.to_string().into());
-                history.invoke(entry.time, EntrySource::Unknown, operation.process, f, key, argument);
-                continue;
-            };
-            let (outcome, result) = match end {
-                OperationEnd::Read(ReadValue::Register(value)) => (CompletionType::Ok, (*value).into()),
-                OperationEnd::Read(ReadValue::List(elements)) => {
-                    (CompletionType::Ok, Datum::list(elements.iter().copied()))
-                }
-                OperationEnd::Deleted { existed } => (CompletionType::Ok, Datum::Bool(*existed)),
-                OperationEnd::Fail | OperationEnd::NotSwapped => (CompletionType::Fail, argument),
-                OperationEnd::Info => (CompletionType::Info, argument),
-                _ => (CompletionType::Ok, argument),
-            };
-            history.complete(entry.time, EntrySource::Unknown, number, outcome, result);
-            let mismatch = (*end == OperationEnd::NotSwapped).then_some(OTHER_VALUE);
-            if let Some(error) = mismatch.or(operation.cause.map(Cause::name)) {
-                history.set_error(number, error);
-            }
-        }
-        history
     }
 }

@@ -4,7 +4,6 @@ use super::{
     Analysis, CheckSettings, ClientHistory, CompletionType, Datum, EntrySource, HistoryKind, OTHER_VALUE,
     check, check_with,
 };
-use crate::history::{Function, History, Key, OperationEnd};
 
 /// Parses `f [argument] [> result]`, separated by `;`, as operations that follow each other. The result may be `fail`,
 /// `info` or `other-value`. After `&`, an operation completes only at the end. `N:` names the process.
@@ -215,14 +214,16 @@ fn a_kind_is_recognised_only_if_it_is_unambiguous() {
 }
 
 #[test]
-fn the_typed_history_keeps_its_mismatches_and_large_values() {
+fn a_mismatch_distinguishes_the_largest_values() {
     for (old, is_valid) in [(u64::MAX, false), (u64::MAX - 1, true)] {
-        let mut typed = History::default();
-        let write = typed.invoke(1, 0, Key::Register(0), Function::Write { value: u64::MAX });
-        typed.end(2, write, OperationEnd::Written);
-        let cas = typed.invoke(3, 0, Key::Register(0), Function::Cas { old, new: 1 });
-        typed.end(4, cas, OperationEnd::NotSwapped);
-        let analysis = check(&ClientHistory::from(&typed), "linearizable".parse().unwrap()).unwrap();
+        let source = EntrySource::Unknown;
+        let mut history = ClientHistory::default();
+        let write = history.invoke(1, source, 0, "write", Datum::Null, u64::MAX.into());
+        history.complete(2, source, write, CompletionType::Ok, Datum::Null);
+        let cas = history.invoke(3, source, 0, "cas", Datum::Null, Datum::list([old, 1]));
+        history.complete(4, source, cas, CompletionType::Fail, Datum::Null);
+        history.set_error(cas, OTHER_VALUE);
+        let analysis = check(&history, "linearizable".parse().unwrap()).unwrap();
         assert_eq!(analysis.violation().is_none(), is_valid);
     }
 }

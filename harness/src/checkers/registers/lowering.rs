@@ -141,8 +141,8 @@ pub(super) fn failed_writer(object: &KeyHistory<'_>, reader: u32) -> Option<u32>
         .map(|(number, _)| number)
 }
 
-/// Decides a register of the typed history, whose calls are in order of invocation.
-pub(crate) fn check_calls(calls: &[TimedCall<RegisterCall>]) -> Finding {
+/// Decides whether the calls of a register, in order of invocation, are linearizable.
+pub fn check_register(calls: &[TimedCall<RegisterCall>]) -> Finding {
     let mut numbers = BTreeMap::new();
     let mut value = |value: u64| {
         let unused = FIRST_VALUE + numbers.len() as u32;

@@ -11,7 +11,7 @@ mod search;
 mod sequences;
 mod versions;
 
-pub(crate) use lowering::check_calls;
+pub use lowering::check_register;
 
 use super::object::KeyHistory;
 use super::{Analysis, ConsistencyModel, Datum, MalformedHistory};

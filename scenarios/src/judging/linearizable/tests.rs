@@ -1,10 +1,11 @@
 //! Histories that must be accepted or refused, and thousands of random ones on which three checkers must agree.
 
-use super::general::{Finding, check};
-use super::models::{ListCall, ListModel, RegisterModel, list_calls, register_calls};
+use super::calls::{list_calls, register_calls};
 use super::{appends, judge};
 use crate::history::{Function, History, Key, OperationEnd, OperationIndex, ReadValue};
-use seedfast_boundary::random::Random;
+use seedfast_core::random::Random;
+use seedfast_harness::linearizable::general::{Finding, SequentialModel, check};
+use seedfast_harness::linearizable::models::{ListCall, ListModel, RegisterModel};
 use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::{Action, History as TodcHistory};
 use todc_utils::specifications::Specification;
@@ -227,7 +228,6 @@ impl Specification for TodcList {
     }
 
     fn apply(call: &ListCall, state: &Vec<u64>) -> (bool, Vec<u64>) {
-        use super::general::SequentialModel;
         match ListModel::default().step(state, call) {
             Some(after) => (true, after),
             None => (false, state.clone()),
