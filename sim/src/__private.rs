@@ -20,7 +20,8 @@ pub use crate::hashing::hash_in_pieces;
 pub use crate::host::{ClockCopy, HostedRunOptions, ProcessCreation, ProcessHost};
 pub use crate::panics::{CarriedPanic, with_caught_panic};
 pub use crate::plan::description::{
-    AwaitedEvent, EffectKind, FaultDescription, FaultExecutor, KernelStrike, NodeOutage, SceneStrike,
+    AwaitedEvent, EffectKind, FaultCategory, FaultDescription, FaultExecutor, FaultOnset, FaultRecord,
+    KernelStrike, Narrowing, NodeOutage, SceneStrike,
 };
 pub use crate::plan::fields::each_size;
 pub use crate::plan::{

@@ -3,7 +3,7 @@
 
 use crate::store::bundle::SavedVerdict;
 use seedfast_boundary::Duration;
-use seedfast_sim::__private::{PlanNumbers, RunFault, RunSchedule, each_size};
+use seedfast_sim::__private::{FaultDescription, PlanNumbers, RunFault, RunSchedule, each_size};
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
 use twox_hash::XxHash3_128;
@@ -190,8 +190,8 @@ impl Cost {
         self.kinds += USUAL_RANK + u64::from(fault.target() == Some(Target::Focus));
         let Some(strike) = fault.strike() else { return };
         self.numbers(&strike.moment.as_ref().map_or([0, 0], |moment| [moment.skip, moment.delay]));
-        if let seedfast_sim::strike::StrikeEffect::Lie(rule) = &strike.effect {
-            self.reach += rule.breadth(endpoints);
+        if let Some(narrowing) = FaultDescription::of_effect(&strike.effect).narrowing {
+            self.reach += narrowing.breadth(endpoints);
         }
         if strike.effect.is_group() {
             strike.effect.parts().iter().for_each(|part| self.fault(part, endpoints));

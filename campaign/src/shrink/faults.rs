@@ -1,7 +1,7 @@
 //! Generates replacements for a fault: the same one with less effect, or another one that is easier to understand.
 
 use super::case::{CALM_NETWORK, changed};
-use seedfast_sim::__private::{RunFault, RunSchedule};
+use seedfast_sim::__private::{FaultDescription, RunFault, RunSchedule};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Atlas, Caches, Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
 
@@ -14,11 +14,9 @@ const OUTAGE_SECONDS: [u64; 8] = [1, 2, 5, 10, 20, 30, 60, 100];
 pub(crate) fn replacements(fault: &RunFault, schedule: &RunSchedule) -> Vec<RunFault> {
     match fault {
         RunFault::Plain(fault) => variants(fault, schedule).into_iter().map(RunFault::Plain).collect(),
-        RunFault::Strike(strike @ PlannedStrike { effect: StrikeEffect::Lie(rule), .. }) => {
-            let with = |rule| changed(strike, |strike| strike.effect = StrikeEffect::Lie(rule)).into();
-            rule.narrower(schedule.nodes, schedule.end).into_iter().map(with).collect()
+        RunFault::Strike(strike) => {
+            [narrower(strike, schedule), shorter_outages(strike), of_strike(strike, schedule)].concat()
         }
-        RunFault::Strike(strike) => [shorter_outages(strike), of_strike(strike, schedule)].concat(),
         RunFault::Program(Target::Focus, fault) => {
             (0..schedule.nodes).map(|node| RunFault::Program(Target::Node(node), fault.clone())).collect()
         }
@@ -114,6 +112,12 @@ pub(crate) fn merged(first: &Fault, second: &Fault, between: Nanos) -> Option<Fa
     *alike.lasts_mut()? = first.lasts()?;
     *merged.lasts_mut()? = until;
     (alike == *first).then_some(merged)
+}
+
+fn narrower(strike: &PlannedStrike, schedule: &RunSchedule) -> Vec<RunFault> {
+    let Some(narrowing) = FaultDescription::of_effect(&strike.effect).narrowing else { return Vec::new() };
+    let with = |effect| changed(strike, |strike| strike.effect = effect).into();
+    narrowing.narrower(schedule.nodes, schedule.end).into_iter().map(with).collect()
 }
 
 fn shorter_outages(strike: &PlannedStrike) -> Vec<RunFault> {

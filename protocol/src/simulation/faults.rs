@@ -6,7 +6,7 @@ use super::messaging::change_link_timeout;
 use super::scene::ProtocolScene;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_sim::__private::{
-    FailureRecord, FaultDescription, FaultExecutor, OperatorVerb, RunFault, SceneStrike,
+    FailureRecord, FaultCategory, FaultDescription, FaultExecutor, OperatorVerb, RunFault, SceneStrike,
 };
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Scene, Violation};
@@ -23,11 +23,11 @@ impl ProtocolScene {
         if let Some(PlannedStrike { node, effect: StrikeEffect::Lie(_), .. }) = fault.strike() {
             return self.running.is_byzantine(NodeId(*node));
         }
-        let is_fault = !matches!(
-            fault.effect(),
-            Some(StrikeEffect::Operator(_) | StrikeEffect::Quiet { .. } | StrikeEffect::Byzantine)
-        );
-        if is_fault && self.healed.is_none() {
+        let may_disturb_links = match FaultDescription::of(fault).category {
+            FaultCategory::Disturbance => true,
+            FaultCategory::Byzantine | FaultCategory::Operator | FaultCategory::Heal => false,
+        };
+        if may_disturb_links && self.healed.is_none() {
             change_link_timeout(&mut self.definition, &self.running, self.faulty_link_timeout);
         }
         let step = match fault.strike().map(|strike| (NodeId(strike.node), &strike.effect)) {

@@ -11,7 +11,7 @@ use crate::strike::directed::{DirectedStep, from_hex};
 use crate::strike::lies::LieRule;
 use crate::strike::{FileFault, ResetPoint, StrikeEffect};
 
-/// What a fault does to its node, and what executes it.
+/// What a fault does to its node, what executes it, and how the world, shrinking and reports treat it.
 pub struct FaultDescription {
     /// What executes it.
     pub executor: FaultExecutor,
@@ -19,6 +19,60 @@ pub struct FaultDescription {
     pub outage: Option<NodeOutage>,
     /// The event without which a report calls it armed without effect.
     pub awaits: Option<AwaitedEvent>,
+    /// Whether it disturbs the run, and in which way.
+    pub category: FaultCategory,
+    /// How a trace records it.
+    pub record: FaultRecord,
+    /// When it is injected if its time is zero.
+    pub onset: FaultOnset,
+    /// How shrinking reduces what it selects. Its times and sizes shrink without this.
+    pub narrowing: Option<Box<dyn Narrowing>>,
+}
+
+/// What an entry of a schedule means for the run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultCategory {
+    /// A node, a device, a link or a clock is disturbed, by a seed or by a directed test.
+    Disturbance,
+    /// A node becomes Byzantine, or follows a rule for its lies. Without a duration, that outlasts the heal.
+    Byzantine,
+    /// An operator acts, which may also happen in a quiet stretch.
+    Operator,
+    /// The faults that are active end.
+    Heal,
+}
+
+/// How a trace records a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultRecord {
+    /// The record names the node that is struck.
+    OfNode,
+    /// The record names no node.
+    OfCluster,
+    /// There is no record, because the trace shows what follows from the fault.
+    Omitted,
+}
+
+/// When a fault at time zero is injected. The first turns of the nodes precede every queued event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultOnset {
+    /// It is queued like a later fault. That suffices for a cut, which also stops what is in transit, and a crash
+    /// needs a process.
+    Queued,
+    /// It decides the fate of a message or a write when that is issued. It precedes the first turns if the scene
+    /// [asks for that](crate::host::HostedRunOptions::has_conditions_first).
+    Condition,
+    /// It always precedes the first turns.
+    BeforeStart,
+}
+
+/// The selection of an effect that applies to some receivers or messages, which shrinking narrows.
+pub trait Narrowing {
+    /// Returns the effects that are narrower by one step, in a run of `nodes` nodes that ends at `end`.
+    fn narrower(&self, nodes: u8, end: Nanos) -> Vec<StrikeEffect>;
+
+    /// Returns a number that each of the [narrower](Self::narrower) effects lowers.
+    fn breadth(&self, nodes: u64) -> u64;
 }
 
 /// What executes a fault. Other crates cannot match a [`StrikeEffect`] exhaustively, so each gets an enum of its own.
@@ -145,8 +199,16 @@ impl StrikeEffect {
 }
 
 impl FaultDescription {
-    /// The description of a fault that the world executes at once, and that leaves its node in service.
-    const IN_SERVICE: Self = Self { executor: FaultExecutor::World, outage: None, awaits: None };
+    /// The description of a disturbance that the world executes at once, and that leaves its node in service.
+    const IN_SERVICE: Self = Self {
+        executor: FaultExecutor::World,
+        outage: None,
+        awaits: None,
+        category: FaultCategory::Disturbance,
+        record: FaultRecord::OfNode,
+        onset: FaultOnset::Queued,
+        narrowing: None,
+    };
 
     fn outage(outage: NodeOutage) -> Self {
         Self { outage: Some(outage), ..Self::IN_SERVICE }
@@ -154,6 +216,18 @@ impl FaultDescription {
 
     fn awaiting(self, event: AwaitedEvent) -> Self {
         Self { awaits: Some(event), ..self }
+    }
+
+    fn category(self, category: FaultCategory) -> Self {
+        Self { category, ..self }
+    }
+
+    fn record(self, record: FaultRecord) -> Self {
+        Self { record, ..self }
+    }
+
+    fn onset(self, onset: FaultOnset) -> Self {
+        Self { onset, ..self }
     }
 
     /// The machine of a program keeps running whatever its kernel does, so there is no outage.
@@ -173,24 +247,34 @@ impl FaultDescription {
             | StrikeEffect::Split { .. }
             | StrikeEffect::Ring { .. }
             | StrikeEffect::Hold { .. }
-            | StrikeEffect::Quiet { .. }
             | StrikeEffect::Stall { .. }
-            | StrikeEffect::Late { .. }
             | StrikeEffect::Triggers(_) => Self::IN_SERVICE,
-            StrikeEffect::Operator(ref step) if step.is_restart() => Self::outage(NodeOutage::Down),
+            StrikeEffect::Quiet { .. } => {
+                Self::IN_SERVICE.category(FaultCategory::Heal).record(FaultRecord::OfCluster)
+            }
+            StrikeEffect::Late { .. } => {
+                Self::IN_SERVICE.record(FaultRecord::OfCluster).onset(FaultOnset::Condition)
+            }
+            StrikeEffect::Operator(ref step) if step.is_restart() => {
+                Self::outage(NodeOutage::Down).category(FaultCategory::Operator)
+            }
             // An operator is no fault, and keeps within the limits by its own rules.
-            StrikeEffect::Action { .. } | StrikeEffect::Operator(_) => Self::IN_SERVICE,
+            StrikeEffect::Action { .. } | StrikeEffect::Operator(_) => {
+                Self::IN_SERVICE.category(FaultCategory::Operator)
+            }
             StrikeEffect::Wipe { .. } => Self::outage(NodeOutage::Wiped),
-            StrikeEffect::Byzantine => {
-                Self { outage: Some(NodeOutage::Byzantine), ..Self::in_scene(SceneStrike::Byzantine) }
-            }
-            StrikeEffect::Lie(ref rule) => Self::in_scene(SceneStrike::Lie(rule.clone())),
-            StrikeEffect::Directed(DirectedStep::Forge { ref to, ref bytes, .. }) => {
-                Self::in_scene(SceneStrike::Forge(to.clone(), from_hex(bytes).unwrap_or_default()))
-            }
-            StrikeEffect::Directed(ref step) => {
-                step.violation().map(SceneStrike::FailTest).map_or(Self::IN_SERVICE, Self::in_scene)
-            }
+            StrikeEffect::Byzantine => Self {
+                outage: Some(NodeOutage::Byzantine),
+                category: FaultCategory::Byzantine,
+                onset: FaultOnset::BeforeStart,
+                ..Self::in_scene(SceneStrike::Byzantine)
+            },
+            StrikeEffect::Lie(ref rule) => Self {
+                category: FaultCategory::Byzantine,
+                narrowing: Some(Box::new(rule.clone())),
+                ..Self::in_scene(SceneStrike::Lie(rule.clone()))
+            },
+            StrikeEffect::Directed(ref step) => Self::of_step(step),
             StrikeEffect::Upgrade { is_rollback, .. } => {
                 let strike = if is_rollback { SceneStrike::Rollback } else { SceneStrike::Upgrade };
                 Self { outage: Some(NodeOutage::Down), ..Self::in_scene(strike) }
@@ -214,13 +298,40 @@ impl FaultDescription {
         }
     }
 
+    fn of_step(step: &DirectedStep) -> Self {
+        match step {
+            DirectedStep::Cut { .. }
+            | DirectedStep::Hold { .. }
+            | DirectedStep::Release { .. }
+            | DirectedStep::Duplicate { .. } => Self::IN_SERVICE,
+            DirectedStep::Reconnect => Self::IN_SERVICE.record(FaultRecord::OfCluster),
+            DirectedStep::LoseUnsynced | DirectedStep::Request { .. } => {
+                Self::IN_SERVICE.record(FaultRecord::Omitted)
+            }
+            DirectedStep::Fail { what } => {
+                Self::in_scene(SceneStrike::FailTest(DirectedStep::violation(what)))
+                    .record(FaultRecord::Omitted)
+            }
+            DirectedStep::Forge { to, bytes, .. } => {
+                Self::in_scene(SceneStrike::Forge(to.clone(), from_hex(bytes).unwrap_or_default()))
+            }
+        }
+    }
+
     /// Describes an entry of a schedule.
     pub fn of(fault: &RunFault) -> Self {
+        let description = Self::of_variant(fault);
+        if fault.target().is_some() { description } else { description.record(FaultRecord::OfCluster) }
+    }
+
+    fn of_variant(fault: &RunFault) -> Self {
         match fault {
             RunFault::Plain(fault) => Self::of_plain(fault),
             RunFault::Strike(strike) => Self::of_effect(&strike.effect),
             RunFault::Deviation { deviation, .. } => match deviation {
-                Deviation::Crash { .. } => Self::outage(NodeOutage::Crashing).awaiting(AwaitedEvent::Down),
+                Deviation::Crash { .. } => Self::outage(NodeOutage::Crashing)
+                    .awaiting(AwaitedEvent::Down)
+                    .onset(FaultOnset::BeforeStart),
                 Deviation::Message { .. } | Deviation::Duplicate { .. } | Deviation::Timer { .. } => {
                     Self::IN_SERVICE
                 }
@@ -265,14 +376,14 @@ impl FaultDescription {
             | Fault::Sever { .. }
             | Fault::Flap { .. }
             | Fault::Clog { .. }
-            | Fault::Degrade { .. }
-            | Fault::Starve { .. }
             | Fault::Drift { .. }
             | Fault::Step { .. }
             | Fault::Freeze { .. }
-            | Fault::DiskDegrade { .. }
-            | Fault::Control { .. }
-            | Fault::Heal => Self::IN_SERVICE,
+            | Fault::Control { .. } => Self::IN_SERVICE,
+            Fault::Degrade { .. } | Fault::Starve { .. } | Fault::DiskDegrade { .. } => {
+                Self::IN_SERVICE.onset(FaultOnset::Condition)
+            }
+            Fault::Heal => Self::IN_SERVICE.category(FaultCategory::Heal),
         }
     }
 }

@@ -50,15 +50,9 @@ impl DirectedStep {
         Self::Request { client, sequence, bytes: to_hex(bytes), text }
     }
 
-    /// Returns the violation with which it ends the run, if it does.
-    pub fn violation(&self) -> Option<Violation> {
-        let Self::Fail { what } = self else { return None };
-        Some(Violation { invariant: "directed test".to_owned(), what: what.clone() })
-    }
-
-    /// Whether a trace records it as a fault. The other steps show in what follows from them.
-    pub(crate) fn is_traced(&self) -> bool {
-        !matches!(self, Self::LoseUnsynced | Self::Request { .. } | Self::Fail { .. })
+    /// Returns the violation with which [`Fail`](Self::Fail) ends the run.
+    pub(crate) fn violation(what: &str) -> Violation {
+        Violation { invariant: "directed test".to_owned(), what: what.to_owned() }
     }
 
     pub(crate) fn check(&self, clients: u8) -> Result<(), String> {
@@ -78,7 +72,7 @@ impl DirectedStep {
                 visit(from)
             }
             Self::Forge { to, .. } => to.iter_mut().for_each(visit),
-            _ => {}
+            Self::Reconnect | Self::LoseUnsynced | Self::Request { .. } | Self::Fail { .. } => {}
         }
     }
 

@@ -1,5 +1,7 @@
 //! What a Byzantine node does to its messages. Only the scene of a protocol knows their types, so it executes this.
 
+use super::StrikeEffect;
+use crate::plan::description::Narrowing;
 use crate::schedule::{Nanos, Ppm};
 use serde::{Deserialize, Serialize};
 
@@ -63,39 +65,6 @@ impl LieRule {
         }
     }
 
-    /// Returns the rules that are narrower by one step, for shrinking a run of `nodes` nodes that ends at `end`.
-    pub fn narrower(&self, nodes: u8, end: Nanos) -> Vec<LieRule> {
-        let subsets = |own: &[u8], count: u8| {
-            let all: Vec<u8> = if own.is_empty() { (0..count).collect() } else { own.to_vec() };
-            let without = |gone: &u8| all.iter().copied().filter(|other| other != gone).collect();
-            let singles = all.iter().map(|one| vec![*one]);
-            singles.chain(all.iter().filter(|_| all.len() > 2).map(without)).collect::<Vec<Vec<u8>>>()
-        };
-        let mut found = vec![
-            LieRule { lasts: self.lasts.or(Some(end)), ..self.clone() },
-            LieRule { echoes: false, ..self.clone() },
-            LieRule { splits: false, ..self.clone() },
-        ];
-        if self.does == LieVerb::Add {
-            found.push(LieRule { does: LieVerb::Replace, ..self.clone() });
-        }
-        found.extend(
-            subsets(&self.kinds, Self::KINDS).into_iter().map(|kinds| LieRule { kinds, ..self.clone() }),
-        );
-        found.extend(subsets(&self.to, nodes).into_iter().map(|to| LieRule { to, ..self.clone() }));
-        found.retain(|other| other != self);
-        found
-    }
-
-    /// Returns a number that each of the [narrower](Self::narrower) rules lowers.
-    pub fn breadth(&self, nodes: u64) -> u64 {
-        let size = |own: &[u8], all: u64| if own.is_empty() { all } else { own.len() as u64 };
-        let extras = [self.lasts.is_none(), self.echoes, self.splits, self.does == LieVerb::Add];
-        size(&self.to, nodes)
-            + size(&self.kinds, Self::KINDS.into())
-            + extras.map(u64::from).iter().sum::<u64>()
-    }
-
     pub(super) fn sentence(&self, host: &str, receivers: &str, lasts: &str) -> String {
         let mut messages = match self.share {
             Self::ALL => "its messages".to_owned(),
@@ -115,5 +84,37 @@ impl LieRule {
         let time = if self.lasts.is_some() { format!("for {lasts}") } else { "permanently".to_owned() };
         let echo = if self.echoes { ", and receives its own lies" } else { "" };
         format!("{host} {what} {part}{receivers} {time}{echo}")
+    }
+}
+
+impl Narrowing for LieRule {
+    fn narrower(&self, nodes: u8, end: Nanos) -> Vec<StrikeEffect> {
+        let subsets = |own: &[u8], count: u8| {
+            let all: Vec<u8> = if own.is_empty() { (0..count).collect() } else { own.to_vec() };
+            let without = |gone: &u8| all.iter().copied().filter(|other| other != gone).collect();
+            let singles = all.iter().map(|one| vec![*one]);
+            singles.chain(all.iter().filter(|_| all.len() > 2).map(without)).collect::<Vec<Vec<u8>>>()
+        };
+        let mut found = vec![
+            LieRule { lasts: self.lasts.or(Some(end)), ..self.clone() },
+            LieRule { echoes: false, ..self.clone() },
+            LieRule { splits: false, ..self.clone() },
+        ];
+        if self.does == LieVerb::Add {
+            found.push(LieRule { does: LieVerb::Replace, ..self.clone() });
+        }
+        found.extend(
+            subsets(&self.kinds, Self::KINDS).into_iter().map(|kinds| LieRule { kinds, ..self.clone() }),
+        );
+        found.extend(subsets(&self.to, nodes).into_iter().map(|to| LieRule { to, ..self.clone() }));
+        found.into_iter().filter(|other| other != self).map(StrikeEffect::Lie).collect()
+    }
+
+    fn breadth(&self, nodes: u64) -> u64 {
+        let size = |own: &[u8], all: u64| if own.is_empty() { all } else { own.len() as u64 };
+        let extras = [self.lasts.is_none(), self.echoes, self.splits, self.does == LieVerb::Add];
+        size(&self.to, nodes)
+            + size(&self.kinds, Self::KINDS.into())
+            + extras.map(u64::from).iter().sum::<u64>()
     }
 }

@@ -5,6 +5,7 @@
 mod action;
 pub(crate) mod directed;
 pub(crate) mod lies;
+pub(crate) mod links;
 pub(crate) mod operator;
 pub(crate) mod sentence;
 pub(crate) mod triggers;
@@ -241,29 +242,30 @@ impl StrikeEffect {
         }
     }
 
-    /// Returns the faults of single links that make up a split, a hold or a ring.
-    pub(crate) fn link_faults(&self) -> Vec<Fault> {
-        let mut faults = Vec::new();
-        let mut cut =
-            |a, b, lasts| faults.extend([(a, b), (b, a)].map(|(from, to)| Fault::Sever { from, to, lasts }));
+    /// Returns the faults of single links that it consists of.
+    fn link_faults(&self) -> Vec<Fault> {
         match self {
-            Self::Split { sides: [near, far], lasts } => {
-                near.iter().for_each(|a| far.iter().for_each(|b| cut(*a, *b, *lasts)));
-            }
-            Self::Hold { sides: [near, far], lasts } => {
-                let links = near.iter().flat_map(|&a| far.iter().flat_map(move |&b| [(a, b), (b, a)]));
-                return links.map(|(from, to)| Fault::Clog { from, to, lasts: *lasts }).collect();
-            }
-            Self::Ring { order, lasts } => {
-                let reach = (order.len() / 2).div_ceil(2);
-                for (second, node) in order.iter().enumerate() {
-                    let is_far = |first: &usize| (second - first).min(first + order.len() - second) > reach;
-                    (0..second).filter(is_far).for_each(|first| cut(order[first], *node, *lasts));
-                }
-            }
-            _ => {}
+            Self::Split { sides, lasts } => links::split(sides, *lasts),
+            Self::Hold { sides, lasts } => links::hold(sides, *lasts),
+            Self::Ring { order, lasts } => links::ring(order, *lasts),
+            Self::Faults(_)
+            | Self::Mixed(_)
+            | Self::Quiet { .. }
+            | Self::Wipe { .. }
+            | Self::Action { .. }
+            | Self::Kill { .. }
+            | Self::File { .. }
+            | Self::Reset { .. }
+            | Self::SlowThreads { .. }
+            | Self::Stall { .. }
+            | Self::Late { .. }
+            | Self::Directed(_)
+            | Self::Triggers(_)
+            | Self::Operator(_)
+            | Self::Upgrade { .. }
+            | Self::Byzantine
+            | Self::Lie(_) => Vec::new(),
         }
-        faults
     }
 
     /// Returns all of its durations, including the times until a restart.

@@ -5,12 +5,12 @@
 use super::World;
 use crate::context::QueuedEvent;
 use crate::network::LateDelivery;
+use crate::plan::description::{FaultCategory, FaultDescription, FaultRecord};
 use crate::scene::{ClientOutput, Scene};
 use crate::schedule::{Fault, Loss, Nanos, Target};
-use crate::strike::directed::DirectedStep;
 use crate::strike::operator::{OperatorStep, OperatorVerb, OperatorWork};
 use crate::strike::sentence::{AT_DEADLINE, traced_sentence};
-use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
+use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment, links};
 use crate::trace::codec::commands::strike_command;
 use crate::triggers::AwaitedClass;
 use seedfast_boundary::NodeId;
@@ -67,16 +67,14 @@ impl World {
         let strike = strike.clone().aimed_at(node.0);
         // The hooks of a scene were released with frozen faults.
         let released = strike.with_encoded_parts();
-        let is_fault = !matches!(strike.effect, StrikeEffect::Action { .. } | StrikeEffect::Quiet { .. });
+        let description = FaultDescription::of_effect(&strike.effect);
+        let is_fault = match description.category {
+            FaultCategory::Disturbance | FaultCategory::Byzantine => true,
+            FaultCategory::Operator | FaultCategory::Heal => false,
+        };
         if (is_fault && !scene.begin_fault(self.cx.instant())) || !scene.tolerates(&strike.clone().into()) {
             return;
         }
-        let has_target = !matches!(
-            strike.effect,
-            StrikeEffect::Quiet { .. }
-                | StrikeEffect::Late { .. }
-                | StrikeEffect::Directed(DirectedStep::Reconnect)
-        );
         if is_outage {
             self.replace_outage(number, scene);
         }
@@ -88,20 +86,21 @@ impl World {
         } else {
             traced_sentence(&strike)
         };
-        if !matches!(&strike.effect, StrikeEffect::Directed(step) if !step.is_traced()) {
-            self.cx.trace.fault(self.cx.now(), number, if has_target { node.0 } else { 255 }, &text);
+        match description.record {
+            FaultRecord::OfNode => self.cx.trace.fault(self.cx.now(), number, node.0, &text),
+            FaultRecord::OfCluster => self.cx.trace.fault(self.cx.now(), number, 255, &text),
+            FaultRecord::Omitted => {}
         }
         scene.struck(self.cx.instant(), &released);
         match &strike.effect {
             StrikeEffect::Faults(_) | StrikeEffect::Mixed(_) => {
                 strike.effect.parts().into_iter().for_each(|part| self.execute_fault(number, part, scene));
             }
-            StrikeEffect::Split { .. } | StrikeEffect::Ring { .. } | StrikeEffect::Hold { .. } => {
-                for cut in strike.effect.link_faults() {
-                    self.faults.begin(number, 0, cut, &mut self.cx);
-                }
-                self.network.apply_faults(&mut self.faults, &mut self.cx);
+            StrikeEffect::Split { sides, lasts } => {
+                self.begin_link_faults(number, links::split(sides, *lasts))
             }
+            StrikeEffect::Ring { order, lasts } => self.begin_link_faults(number, links::ring(order, *lasts)),
+            StrikeEffect::Hold { sides, lasts } => self.begin_link_faults(number, links::hold(sides, *lasts)),
             StrikeEffect::Quiet { .. } => {
                 self.end_faults(scene);
                 self.start_all(scene);
@@ -152,6 +151,13 @@ impl World {
             | StrikeEffect::SlowThreads { .. } => self.execute_fault(number, strike.into(), scene),
         }
         self.report_links(scene);
+    }
+
+    fn begin_link_faults(&mut self, number: u32, faults: Vec<Fault>) {
+        for fault in faults {
+            self.faults.begin(number, 0, fault, &mut self.cx);
+        }
+        self.network.apply_faults(&mut self.faults, &mut self.cx);
     }
 
     /// A node that is down stays down, and has the change when it starts.

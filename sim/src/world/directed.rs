@@ -186,7 +186,7 @@ impl World {
             DirectedStep::Forge { .. } => {
                 self.command(node.0.into(), Buffer::copy_from(DirectedStep::FORGE_COMMAND), scene)
             }
-            DirectedStep::Fail { .. } => self.cx.violate(step.violation().expect("this step has one")),
+            DirectedStep::Fail { what } => self.cx.violate(DirectedStep::violation(what)),
         }
     }
 }

@@ -18,9 +18,9 @@ use crate::base::duration::approximate;
 use crate::run::events;
 use delivery::FaultDelivery;
 use seedfast_sim::__private::{
-    AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, FaultDescription, KernelNotice, KillCause,
-    ProgramFault, RequestFault, RunFault, RunSchedule, TimedFault, fired_strikes, is_overdue_record,
-    with_reasons,
+    AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, FaultCategory, FaultDescription, KernelNotice,
+    KillCause, ProgramFault, RequestFault, RunFault, RunSchedule, TimedFault, fired_strikes,
+    is_overdue_record, with_reasons,
 };
 use seedfast_sim::explanation::{ActionKind, Explanation};
 use seedfast_sim::sorting::SharedSort;
@@ -114,23 +114,21 @@ fn as_awaited(event: &Event<'_>) -> Option<AwaitedEvent> {
 }
 
 fn course_of(fault: &RunFault) -> FaultCourse {
-    match (fault, FaultDescription::of(fault).awaits) {
-        (_, Some(AwaitedEvent::Down | AwaitedEvent::Kill | AwaitedEvent::PowerLossInCall)) => {
-            FaultCourse::Crash
-        }
-        (RunFault::Plain(Fault::Heal), _) => FaultCourse::Heal,
-        (RunFault::Strike(strike), _) if matches!(strike.effect, StrikeEffect::Quiet { .. }) => {
-            FaultCourse::Heal
-        }
-        (RunFault::Plain(Fault::Partition { .. }), _) => FaultCourse::Partition,
-        (RunFault::Plain(Fault::Impair { .. }), _) => FaultCourse::Impairment,
-        (RunFault::Strike(strike), _)
-            if matches!(strike.effect, StrikeEffect::Byzantine | StrikeEffect::Lie(_))
-                && strike.lasts().is_none() =>
-        {
+    let FaultDescription { awaits, category, .. } = FaultDescription::of(fault);
+    if let Some(AwaitedEvent::Down | AwaitedEvent::Kill | AwaitedEvent::PowerLossInCall) = awaits {
+        return FaultCourse::Crash;
+    }
+    match category {
+        FaultCategory::Heal => FaultCourse::Heal,
+        FaultCategory::Byzantine if fault.strike().is_some_and(|strike| strike.lasts().is_none()) => {
             FaultCourse::Impairment
         }
-        _ => FaultCourse::Other,
+        FaultCategory::Byzantine | FaultCategory::Operator => FaultCourse::Other,
+        FaultCategory::Disturbance => match fault {
+            RunFault::Plain(Fault::Partition { .. }) => FaultCourse::Partition,
+            RunFault::Plain(Fault::Impair { .. }) => FaultCourse::Impairment,
+            _ => FaultCourse::Other,
+        },
     }
 }
 

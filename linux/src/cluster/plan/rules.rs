@@ -14,9 +14,11 @@ use seedfast_harness::__private::{RuleSurface, add_rule_evidence, strike_tracker
 use seedfast_harness::judges::LogLine;
 use seedfast_harness::rules::{FaultHost, FaultRole, FaultRule, HostKind, StrikeTracker};
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::{KernelNotice, NOTICE, ProgramFault, RunFault, RunSchedule};
+use seedfast_sim::__private::{
+    AwaitedEvent, FaultDescription, KernelNotice, NOTICE, ProgramFault, RunFault, RunSchedule,
+};
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::strike::{FileFault, PlannedStrike, StrikeEffect};
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Fault, Nanos, Scenario, Seen};
 use std::collections::BTreeMap;
 
@@ -118,7 +120,7 @@ impl RunSteering {
     pub(crate) fn admits(&self, strike: &PlannedStrike, progress: &ClusterProgress) -> bool {
         let node = NodeId(strike.node);
         match &strike.effect {
-            StrikeEffect::File { fault, .. } if !matches!(fault, FileFault::FailedSync(_)) => {
+            effect if FaultDescription::of_effect(effect).awaits == Some(AwaitedEvent::FileDamage) => {
                 self.damage.admit_to_file(node)
             }
             // A client that has succeeded is beyond reach, and would start again with its machine.

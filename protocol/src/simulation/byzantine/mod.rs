@@ -21,9 +21,8 @@ use seedfast_boundary::random::Random;
 use seedfast_boundary::{BufferMut, NodeId, PeerSet};
 use seedfast_campaign::__private::add_note;
 use seedfast_harness::assumptions::NodeLimit;
-use seedfast_sim::__private::RunPlan;
+use seedfast_sim::__private::{FaultCategory, FaultDescription, RunPlan};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::strike::StrikeEffect;
 use seedfast_typed::__private::decode_start;
 use seedfast_typed::{TypedProcess, decode, encode};
 use serde::Serialize;
@@ -120,11 +119,10 @@ impl ProtocolPlanner<'_> {
     pub(super) fn check_byzantine(&self, plan: &RunPlan) -> Result<(), String> {
         let assumptions = &self.simulation.assumptions;
         let largest = assumptions.sizes.iter().copied().max().unwrap_or(self.usual_size());
-        let mut effects = plan.schedule().faults.iter().filter_map(|timed| timed.fault.effect());
+        let mut categories =
+            plan.schedule().faults.iter().map(|timed| FaultDescription::of(&timed.fault).category);
         match assumptions.byzantine {
-            None if effects
-                .any(|effect| matches!(effect, StrikeEffect::Byzantine | StrikeEffect::Lie(_))) =>
-            {
+            None if categories.any(|category| category == FaultCategory::Byzantine) => {
                 Err("the plan has a Byzantine node: declare `byzantine` again".to_owned())
             }
             Some(NodeLimit::AtMost(limit)) if limit >= largest => Err(format!(
