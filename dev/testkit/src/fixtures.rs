@@ -3,6 +3,7 @@
 use seedfast_core::codec::Reader;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// A directory of fixtures: the set of a release, or a part of one.
 #[derive(Clone, Debug)]
@@ -11,12 +12,26 @@ pub struct Fixture(PathBuf);
 /// The words of a request, and the reply of the release as it was received.
 pub type StoredExchange = (Vec<Vec<u8>>, Vec<u8>);
 
+/// Returns the directory with the sets of all releases.
+pub fn directory() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fixtures")
+}
+
+/// Extracts an archive of data directories, such as `0.1.5/examples.tar.gz`, into `to`.
+///
+/// # Panics
+/// If `tar` fails.
+pub fn extract(archive: &str, to: &Path) {
+    let status = Command::new("tar").arg("-xzf").arg(directory().join(archive)).arg("-C").arg(to).status();
+    assert!(status.expect("tar is installed").success(), "{archive} cannot be extracted");
+}
+
 /// Returns the sets of all releases.
 ///
 /// # Panics
 /// If those of the first releases are missing.
 pub fn releases() -> Vec<Fixture> {
-    let all = Fixture(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fixtures")).parts();
+    let all = Fixture(directory()).parts();
     assert!(all.len() >= 2, "fixtures are missing");
     all
 }
@@ -43,6 +58,12 @@ impl Fixture {
         self.entries().into_iter().filter(|path| path.is_dir()).map(Fixture).collect()
     }
 
+    /// Returns the names of the files in this directory, as [`read`](Self::read) takes them.
+    pub fn files(&self) -> Vec<String> {
+        let name = |path: &PathBuf| Some(path.file_name()?.to_str()?.strip_suffix(".zz")?.to_owned());
+        self.entries().iter().filter_map(name).collect()
+    }
+
     fn entries(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(&self.0).unwrap_or_else(|why| panic!("{self:?}: {why}"));
         let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
@@ -67,9 +88,8 @@ impl Fixture {
     pub fn unpack(&self, to: &Path) {
         fs::create_dir_all(to).expect("a writable directory");
         self.parts().iter().for_each(|part| part.unpack(&to.join(part.name())));
-        for file in self.entries().iter().filter(|path| path.is_file()) {
-            let name = file.file_stem().unwrap_or_default().to_string_lossy();
-            fs::write(to.join(&*name), self.read(&name)).expect("a writable directory");
+        for name in self.files() {
+            fs::write(to.join(&name), self.read(&name)).expect("a writable directory");
         }
     }
 

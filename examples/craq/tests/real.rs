@@ -45,3 +45,13 @@ fn writes_survive_killed_nodes() {
     (0..6).for_each(|node| nodes.start(node));
     assert_everywhere(&nodes, "green");
 }
+
+#[test]
+fn the_cluster_that_release_0_1_5_has_stored_has_its_keys_and_takes_writes() {
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let nodes = RealNodes::stored(env!("CARGO_BIN_EXE_craq"), directory.path(), "0.1.5", "craq");
+    assert_everywhere(&nodes, "red");
+    assert_eq!(call(&nodes, r#"Read("shape")"#), r#"Value(Some("round"))"#);
+    put(&nodes, "green");
+    assert_everywhere(&nodes, "green");
+}

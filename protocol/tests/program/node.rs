@@ -1,6 +1,9 @@
 //! The program that the tests run as real processes: by default two servers of a tally, and a witness.
 #![expect(clippy::disallowed_methods, reason = "a test selects the name and the build")]
 
+// The template calls the crate by this name.
+extern crate seedfast_protocol as seedfast;
+
 #[cfg(feature = "tokio-node")]
 mod adder;
 mod application;
@@ -14,6 +17,8 @@ mod pinger;
 mod streamer;
 mod surveyor;
 mod tally;
+#[path = "../../../repro/template/src/node.rs"]
+mod template;
 
 use ledger::{Extended, First, Swapped, ledger};
 use seedfast_protocol::prelude::*;
@@ -51,6 +56,7 @@ fn main() -> ExitCode {
         #[cfg(feature = "seeded-std")]
         "gambler" => Protocol::new(name, 3, gambler::Gambler::new).main(),
         "surveyor" => Protocol::new(name, 3, |_| surveyor::Surveyor::default()).main(),
+        "template" => Protocol::new("template", 3, |_| template::RegisterNode::default()).main(),
         "fixed" => {
             Protocol::new(name, 3, Tally::new).setting("factor", 1, 1..=3).fixed_setting("factor").main()
         }

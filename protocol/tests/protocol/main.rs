@@ -29,6 +29,8 @@ mod processes;
 mod profile;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod recording;
+#[cfg(feature = "serve")]
+mod releases;
 #[cfg(feature = "tokio")]
 mod tokio_client;
 #[cfg(all(feature = "serve", feature = "recordings", feature = "tokio-node"))]

@@ -28,6 +28,7 @@ mod regressions;
 mod seeded;
 mod slow_settings;
 mod steps;
+mod stored;
 mod storms;
 mod timelines;
 #[cfg(feature = "tokio-node")]

@@ -3,6 +3,7 @@
 use crate::commands::command;
 use crate::run;
 use seedfast_protocol::prelude::*;
+use seedfast_testkit::pins::assert_replay_pinned;
 use std::fs;
 
 /// Panics after one start in 50, if its bug is armed.
@@ -17,6 +18,7 @@ impl TypedProcess for UnluckyNode {
 
     fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
         (0..self.extra_draws).for_each(|_| _ = cx.random.next());
+        // Pinned traces contain the number of the next line.
         assert!(!self.is_armed || cx.random.below(50) > 0, "bad luck");
     }
 
@@ -94,21 +96,27 @@ fn formats_2_and_3_open_and_damage_is_refused() {
     }
     let stored = include_str!("../fixtures/kept-2.regression");
     fs::create_dir_all("seedfast-regressions/unlucky").unwrap();
+    for (name, text) in [("kept-2", stored), ("kept-3", include_str!("../fixtures/kept-3.regression"))] {
+        fs::write("seedfast-regressions/unlucky/kept.regression", text).unwrap();
+        let report = command(unlucky(true, 1), "run --seeds", "0..1", 1);
+        assert!(report.contains("regressions  1 failed"), "{report}");
+        let bundle = report.lines().find_map(|line| line.strip_prefix("  its bundle")).unwrap().trim();
+        let replay = command(unlucky(true, 1), "replay", bundle, 1);
+        assert_replay_pinned(&format!("protocol/{name}.regression"), &replay);
+    }
     let without_search = format!(
         "{}{}",
         &stored[..stored.find("[search]").unwrap()],
         &stored[stored.find("[failure]").unwrap()..]
     );
-    for (text, code, expected) in [
-        (stored, 1, "regressions  1 failed"),
-        (include_str!("../fixtures/kept-3.regression"), 1, "regressions  1 failed"),
-        (&without_search, 2, "only one of [unshrunk] and [search]"),
-        (&stored.replace("similar = ", "similar = -"), 2, "not a valid regression (line"),
-        (&stored.replace("similar", "alike"), 2, "unknown variant `alike`"),
-        (&stored.replace("format 2", "format 4"), 2, "use the build that wrote it"),
+    for (text, expected) in [
+        (&without_search, "only one of [unshrunk] and [search]"),
+        (&stored.replace("similar = ", "similar = -"), "not a valid regression (line"),
+        (&stored.replace("similar", "alike"), "unknown variant `alike`"),
+        (&stored.replace("format 2", "format 4"), "use the build that wrote it"),
     ] {
         fs::write("seedfast-regressions/unlucky/kept.regression", text).unwrap();
-        assert_regression(unlucky(true, 1), code, expected);
+        assert_regression(unlucky(true, 1), 2, expected);
     }
 }
 

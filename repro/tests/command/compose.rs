@@ -2,6 +2,7 @@
 
 use crate::binary::{ended, seedfast};
 use crate::fakes::{Ran, Scratch, read_text};
+use crate::recording::pins::programs::assert_replay_pinned;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
@@ -217,7 +218,9 @@ networks: { apart: }
 fn a_stored_bundle_has_the_project_s_name_its_mounts_and_its_patterns() {
     let scratch = project(&[("absent/later", ""), ("later.txt", "")]);
     scratch.put("b.repro", include_str!("../campaigns/compose.repro"));
-    run(&scratch, "replay b.repro").exits(1).prints("found shop /data/* first.txt\"");
+    let replay = run(&scratch, "replay b.repro").exits(1);
+    replay.prints("found shop /data/* first.txt\"");
+    assert_replay_pinned("campaigns/compose.repro", &replay);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use crate::binary::{ended, seedfast};
 use crate::cluster_file::{in_directory, lossy};
 use crate::fakes::{Ran, Scratch, read_text, saved_campaign};
+use seedfast_testkit::pins::assert_replay_pinned;
 use serde_json::{Value, json};
 
 const CLUSTER: &str = r#"faults = []
@@ -205,6 +206,9 @@ fn stored_regressions_and_known_failures_are_still_read() {
     stored(&["run", "toy-double-vote", "--seeds", "1", "--out", out.path()])
         .exits(1)
         .prints("1 of 1 regression: T1");
+    let bundle = out.names().into_iter().find(|name| name.contains("-regression-")).expect("it has a bundle");
+    let replay = stored(&["replay", &out.file(&bundle)]);
+    assert_replay_pinned("campaigns/known/t1-ceac30.regression", &replay.out);
     stored(&["merge", "."]).exits(0).prints("regressions  1 known").prints("no new failure (1 known)");
 }
 

@@ -2,6 +2,7 @@
 
 use crate::cluster_file::in_directory;
 use crate::fakes::Scratch;
+use crate::recording::pins::programs::assert_regression_pinned;
 use crate::requests::strings;
 
 const CLUSTER: &str = "
@@ -75,6 +76,9 @@ fn a_former_regression_fails_until_its_former_or_its_present_kind_is_known() {
         make_known(&scratch, lines);
         let found = in_directory(&scratch, &format!("{EXPLORE} --json")).json();
         assert_eq!(found["regressions"][0]["result"], expected, "{lines}");
+        if expected == "failed" {
+            assert_regression_pinned("lasting/lock-0.1.6.regression", &scratch, &found);
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests `replay` of recordings: complete, partial, torn, damaged and differing ones.
 
+pub(crate) mod pins;
 mod releases;
 
 use crate::fakes::{Scratch, seedfast};

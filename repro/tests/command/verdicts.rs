@@ -2,6 +2,7 @@
 
 use crate::cluster_file::in_directory;
 use crate::fakes::{Scratch, read_text};
+use crate::recording::pins::programs::{assert_regression_pinned, assert_replay_pinned};
 use crate::requests::{item_subjects, strings};
 use seedfast_core::random::Random;
 use serde_json::Value;
@@ -333,7 +334,9 @@ while True:
 fn a_stored_bundle_with_a_held_reply_keeps_its_finding() {
     let scratch = Scratch::new("verdicts-stored");
     scratch.put("b.repro", include_str!("../campaigns/held-reply.repro"));
-    in_directory(&scratch, "replay b.repro").exits(1).prints("2 != 1");
+    let replay = in_directory(&scratch, "replay b.repro").exits(1);
+    replay.prints("2 != 1");
+    assert_replay_pinned("campaigns/held-reply.repro", &replay);
 }
 
 #[test]
@@ -357,7 +360,8 @@ fn a_kept_missing_timeout_fails_until_it_is_fixed_or_known() {
         let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(code).json();
         found["regressions"][0]["result"].clone()
     };
-    assert_eq!(result(1), "failed");
+    let failed = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+    assert_regression_pinned("verdicts/timeout-0.1.4.regression", &scratch, &failed);
     put_tests(&scratch, &["app.call('GET a')"]);
     assert_eq!(result(0), "held");
     put_tests(&scratch, &waits);

@@ -9,6 +9,7 @@ mod intruders;
 mod members;
 mod nodes;
 mod readme;
+mod releases;
 mod restores;
 
 use nodes::RealNodes;

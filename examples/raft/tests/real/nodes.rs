@@ -40,6 +40,15 @@ impl RealNodes {
         nodes
     }
 
+    /// Starts the nodes whose data directories a release has written for `protocol`.
+    pub(crate) fn stored(program: &str, directory: &Path, release: &str, protocol: &str) -> Self {
+        seedfast_testkit::fixtures::extract(&format!("{release}/examples.tar.gz"), directory);
+        let count = std::fs::read_dir(directory.join(protocol)).expect("the archive has it").count() as u8;
+        let mut nodes = Self::unformatted(program, directory, count);
+        (0..count).for_each(|node| nodes.start_with(node, &["--data", &format!("{protocol}/{node}")]));
+        nodes
+    }
+
     /// Only chooses the addresses.
     pub(crate) fn unformatted(program: &str, directory: &Path, count: u8) -> Self {
         let mut nodes = RealNodes {

@@ -1,4 +1,5 @@
-//! The recordings, hellos, bundles and campaigns that each release has written (`fixtures/`).
+//! The recordings, hellos, bundles and campaigns that each release has written (`fixtures/`). `pins.rs` replays
+//! the bundles.
 
 use crate::binary;
 use crate::fakes::{Ran, Scratch, read_text, seedfast_over};
@@ -36,27 +37,13 @@ fn the_hello_of_a_release_is_accepted_with_its_version() {
 }
 
 #[test]
-fn a_stored_strike_is_replayed_and_its_stored_report_is_merged() {
+fn the_stored_report_of_a_rule_is_merged() {
     for release in recent_releases() {
         let scratch = Scratch::new(&format!("release-rule-{}", release.name()));
         release.part("rule").unpack(&scratch.0);
         let run = |arguments: &[&str]| binary::ended(binary::seedfast(arguments).output());
         // Only `reports.json` has the story and the shrunk bundle.
         run(&["merge", scratch.path()]).exits(1).prints("what the programs did").prints("-shrunk.repro");
-        let files = std::fs::read_dir(&scratch.0).expect("it was unpacked").flatten();
-        let paths = files.map(|file| file.path().display().to_string());
-        let bundles = Vec::from_iter(paths.filter(|path| path.ends_with(".repro")));
-        assert_eq!(bundles.len(), 2, "{release:?}");
-        for bundle in bundles {
-            assert!(!Bundle::read(bundle.as_ref()).expect("a bundle").is_edited(), "{bundle}");
-            let ran = run(&["replay", &bundle]);
-            if bundle.ends_with("-shrunk.repro") {
-                // Shrinking leaves no margin in time, so a later build may miss the failure.
-                assert!(ran.code <= 1, "{bundle}: {}{}", ran.out, ran.err);
-            } else {
-                ran.exits(1).prints("lost a write");
-            }
-        }
     }
 }
 
@@ -105,22 +92,6 @@ fn an_intact_recording_of_an_unknown_layout_is_not_called_damaged() {
 }
 
 #[test]
-fn the_bundle_of_every_scenario_replays_unedited() {
-    let scratch = Scratch::new("release-bundles");
-    for release in releases() {
-        let all = String::from_utf8(release.read("bundles")).expect("text");
-        assert!(all.matches('\0').count() >= 18);
-        for text in all.split_terminator('\0') {
-            let bundle = Bundle::from_text(text, "it").expect("a bundle");
-            assert!(!bundle.is_edited(), "{release:?}: {}", bundle.scenario);
-            let ran = seedfast(&["replay", &scratch.put("one.repro", text), "--until", "2s"]);
-            let is_broken = bundle.verdict.is_some_and(|verdict| verdict.invariant.is_some());
-            assert!(ran.code <= u8::from(is_broken), "{release:?}: {}{}", ran.out, ran.err);
-        }
-    }
-}
-
-#[test]
 fn a_failure_is_replayed_shown_and_shrunk_and_its_campaign_is_read_and_kept() {
     for release in releases() {
         let scratch = Scratch::new(&format!("release-campaign-{}", release.name()));
@@ -155,26 +126,19 @@ fn a_failure_is_replayed_shown_and_shrunk_and_its_campaign_is_read_and_kept() {
 }
 
 #[test]
-fn explorations_and_campaigns_of_cluster_files_are_merged_and_replayed() {
+fn explorations_and_campaigns_of_cluster_files_are_merged() {
     let parts = Vec::from_iter(releases().iter().flat_map(|release| release.parts()));
     for (name, invariant) in [("exploration", "T1"), ("cluster-file", "nothing is lost")] {
-        let mut replayed = 0;
+        let mut merged = 0;
         for part in parts.iter().filter(|part| part.name() == name) {
             let scratch = Scratch::new(&format!("release-{name}"));
             part.unpack(&scratch.0);
             // Only the binary runs cluster files.
             let run = |arguments: &[&str]| binary::ended(binary::seedfast(arguments).output());
             run(&["merge", scratch.path()]).exits(1).prints(invariant);
-            let files = std::fs::read_dir(&scratch.0).expect("it was unpacked").flatten();
-            for bundle in
-                files.map(|file| file.path().display().to_string()).filter(|path| path.ends_with(".repro"))
-            {
-                assert!(!Bundle::read(bundle.as_ref()).expect("a bundle").is_edited(), "{bundle}");
-                run(&["replay", &bundle]).exits(1).prints(invariant);
-                replayed += 1;
-            }
+            merged += 1;
         }
-        assert!(replayed > 0, "no release has a bundle in {name}/");
+        assert!(merged > 0, "no release has a campaign in {name}/");
     }
 }
 

@@ -1,9 +1,12 @@
 //! Replicas whose states are outvoted, disputed or damaged.
 
 use super::meaning::log;
-use crate::common::{Cluster, Temporary, ask, assert_contains, command, get, until, wait_until};
+use super::releases::found;
+use crate::common::{
+    Cluster, Temporary, ask, assert_contains, command, free_ports, get, new_node, until, wait_until,
+};
 use seedfast_kv::Command;
-use seedfast_testkit::fixtures::Fixture;
+use seedfast_testkit::fixtures::{self, Fixture};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 
@@ -294,4 +297,38 @@ fn stored_quarantines_and_snapshots_of_damaged_memory_are_named_and_only_an_inta
         command("backup {} --to {}", &[&data, &directory.path("backup")]).ended(1).with(cause);
         command("backup {} --to {} --outvoted", &[&data, &directory.path("backup")]).ended(code).with(cause);
     }
+}
+
+/// Replica 0 of the stored cluster is outvoted.
+#[test]
+fn a_quarantine_of_release_0_1_4_lasts_while_the_majority_serves_and_is_then_repaired() {
+    let mut cluster = Cluster::unformatted(0);
+    fixtures::extract("0.1.4/quarantined.tar.gz", &cluster.directory.0);
+    for id in 0..3 {
+        let (node, entry) = new_node(id, &free_ports(4), &cluster.directory);
+        fs::rename(cluster.directory.path(&format!("r{id}")), &node.data).expect("the archive has it");
+        cluster.nodes.push(node);
+        cluster.more.extend(["--peer".into(), entry]);
+    }
+    command("verify {} --json", &[&cluster.nodes[0].data]).ended(1).with(r#""ready": false"#);
+    let backups = [(0, 1), (1, 0), (2, 0)].map(|(index, code)| {
+        let file = cluster.directory.path(&format!("{index}.backup"));
+        command("backup {} --to {}", &[&cluster.nodes[index].data, &file]).ended(code);
+        file
+    });
+    let keys = found(&backups[1..], "").ask(&["DBSIZE"]);
+
+    // A file in place of this folder prevents the repair.
+    let preserved = format!("{}/preserved", cluster.nodes[0].data);
+    fs::write(&preserved, "").expect("it is writable");
+    cluster.serve_all();
+    wait_until_unready(&cluster, 0, "cannot be preserved");
+    wait_for_probe(&cluster, 0, "/livez", "200", "");
+    (1..3).for_each(|index| cluster.wait_for_readyz(index, "200", "ready"));
+    assert_eq!(cluster.ask(&["DBSIZE"]), keys);
+
+    fs::remove_file(&preserved).expect("it was written");
+    cluster.restart(0);
+    cluster.wait_for_log(0, "repaired from a peer");
+    cluster.wait_until_ready();
 }

@@ -1,0 +1,89 @@
+//! Compares the runs of stored bundles and regressions with `fixtures/pins.txt`, whose header explains the table.
+#![expect(clippy::disallowed_methods, reason = "a developer asks for the renewal through the environment")]
+
+use crate::fixtures;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{Read, Seek, Write};
+
+/// How the run of a stored file ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pin {
+    /// The violated invariant, or `None` if the run holds.
+    pub invariant: Option<String>,
+    /// The hash of the trace in hexadecimal, or `None` if this machine cannot repeat the pinned trace.
+    pub trace_hash: Option<String>,
+}
+
+const HELD: &str = "HELD";
+
+impl Pin {
+    /// Reads the report of `replay`.
+    ///
+    /// # Panics
+    /// If it is not the report of a whole run.
+    pub fn of_report(report: &str) -> Self {
+        let first_field = |prefix: &str, lines: &str| {
+            let rest = lines.lines().find_map(|line| line.strip_prefix(prefix))?;
+            rest.trim_start().split("  ").next().map(str::to_owned)
+        };
+        let invariant = report.split_once("BROKEN  ").and_then(|(_, rest)| first_field("  ", rest));
+        let trace = first_field("  trace  ", report).unwrap_or_else(|| panic!("no trace in:\n{report}"));
+        Pin { invariant, trace_hash: trace.split(' ').next().map(str::to_owned) }
+    }
+
+    fn verdict(&self) -> &str {
+        self.invariant.as_deref().unwrap_or(HELD)
+    }
+}
+
+/// Requires that the run of each named file has the verdict and the trace in the table. With `UPDATE_EXPECT=1`, it first
+/// renews their hashes and adds missing rows.
+///
+/// # Panics
+/// If a run differs or has no row.
+#[track_caller]
+pub fn assert_pinned<'a>(runs: impl IntoIterator<Item = (&'a str, &'a Pin)>) {
+    let renews = std::env::var_os("UPDATE_EXPECT").is_some();
+    let path = fixtures::directory().join("pins.txt");
+    let mut file = File::options().read(true).write(renews).open(path).expect("the table exists");
+    // Several tests may renew their rows at once.
+    file.lock().expect("the table can be locked");
+    let mut text = String::new();
+    file.read_to_string(&mut text).expect("the table is text");
+    let (header, table) = text.split_once("\n\n").expect("an empty line ends the header");
+    let mut rows: BTreeMap<&str, (&str, &str)> = table.lines().map(parse_row).collect();
+
+    let mut differences = Vec::new();
+    for (name, run) in runs {
+        if let Some(hash) = run.trace_hash.as_deref().filter(|_| renews) {
+            rows.entry(name).or_insert((hash, run.verdict())).0 = hash;
+        }
+        let is_pinned = rows.get(name).is_some_and(|(hash, verdict)| {
+            *verdict == run.verdict() && run.trace_hash.as_deref().is_none_or(|found| found == *hash)
+        });
+        if !is_pinned {
+            differences.push(format!("{name}: {run:?}, but the table has {:?}", rows.get(name)));
+        }
+    }
+    if renews {
+        let table: String =
+            rows.iter().map(|(name, (hash, verdict))| format!("{hash}  {name}  {verdict}\n")).collect();
+        file.set_len(0).and_then(|()| file.rewind()).expect("the table is writable");
+        write!(file, "{header}\n\n{table}").expect("the table is writable");
+    }
+    assert!(differences.is_empty(), "these runs differ from fixtures/pins.txt:\n{}", differences.join("\n"));
+}
+
+/// Like [`assert_pinned`], for one report of `replay`.
+#[track_caller]
+pub fn assert_replay_pinned(name: &str, report: &str) {
+    assert_pinned([(name, &Pin::of_report(report))]);
+}
+
+fn parse_row(row: &str) -> (&str, (&str, &str)) {
+    match row.split("  ").collect::<Vec<_>>()[..] {
+        [hash, name, verdict] => (name, (hash, verdict)),
+        _ => panic!("`{row}` is not a row of three columns"),
+    }
+}
