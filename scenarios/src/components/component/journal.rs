@@ -1,13 +1,14 @@
 //! Explores one random sequence of operations on a journal (`crate::explore`). At some crash points, a few of the
 //! images that a crash may leave are recovered and judged. Some units are also damaged at rest.
 //!
-//! The layout of a server's journal is checked too, for a size between the smallest and 64 TiB.
+//! The layout of a server's journal is checked too, for a size between the smallest and 64 TiB, and so is the
+//! room that a full log keeps for promises.
 //!
 //! `seedfast explore journal` builds all images of a sequence. A campaign has no time for that, but it explores many
 //! more sequences.
 
 use super::{ComponentResult, EffectCounts, Numbers, broken};
-use crate::explore::{Explorer, Limits, generate, model_name};
+use crate::explore::{Explorer, Limits, check_reserve, generate, model_name};
 use seedfast_core::Geometry;
 use seedfast_core::journal::Layout;
 use seedfast_core::random::mix;
@@ -90,6 +91,7 @@ pub(super) fn test(numbers: &Numbers, seed: u64) -> ComponentResult {
             })
         }
     };
+    check_reserve(&sequence.shape, seed).map_err(|wrong| broken(&wrong.rule.to_string(), wrong.what))?;
     let share = numbers["share"].min(1_000_000) as u32;
     let limits = Limits {
         depth: numbers["depth"].min(2) as u32,

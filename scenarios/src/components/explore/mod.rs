@@ -6,7 +6,7 @@
 //!   on it
 //! - `ledger`: the model of what was requested from the journal and what it acknowledged; the judge
 //! - [`explorer`]: crash points, images and crashes inside recoveries; `quick`: fast recovery from an image
-//! - [`strike`]: damage at rest
+//! - [`strike`]: damage at rest; `reserve`: the room that a full log keeps for promises
 //! - [`case`]: a violation as text; [`shrink`]: its minimization
 //!
 //! # Method
@@ -42,6 +42,7 @@ mod journal_run;
 mod ledger;
 mod machine;
 mod quick;
+mod reserve;
 pub mod sequence;
 pub mod shrink;
 pub mod strike;
@@ -52,5 +53,6 @@ mod tests;
 pub use case::CrashCase;
 pub use explorer::{Crash, CrashViolation, Explorer, Limits};
 pub use ledger::{BrokenRule, Rule};
+pub(crate) use reserve::check_reserve;
 pub use sequence::{Op, Sequence, Shape, model_name};
 pub use tally::ExplorerTally;
