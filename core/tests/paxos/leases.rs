@@ -1,6 +1,7 @@
 //! Reads under leases and at followers.
 
-use crate::common::elected;
+use super::members::ask;
+use crate::common::{elected, propose};
 use seedfast_core::client::{Request, Response, Status, Verb};
 use seedfast_core::paxos::control::Control;
 use seedfast_core::paxos::wire::{Heartbeat, LeaseGrant, Message, Prepare, ReadIndex, kind};
@@ -167,4 +168,36 @@ fn a_leader_without_leases_hands_over_to_followers_that_grant_them() {
     super::members::ask(&mut cluster, leader, "transfer").expect("it still leads");
     cluster.run(millis(10));
     assert!(cluster.status(leader).leader.is_some_and(|new| usize::from(new.0) != leader));
+}
+
+/// I37. A replica applies no slot after an upgrade that its build does not support, and halts at the end of that turn.
+#[test]
+fn a_follower_serves_no_read_while_decided_slots_remain_unapplied() {
+    let (mut cluster, leader) = elected(3, |config| {
+        config.clock_drift = 100_000;
+        config.least_version = 1;
+    });
+    let follower = (leader + 1) % 3;
+    cluster.run(millis(1_000));
+
+    // The follower confirms the upgrade, and then misses it and a write.
+    cluster.lost = Some(kind::ACCEPT);
+    ask(&mut cluster, leader, "upgrade").unwrap();
+    cluster.run(millis(100));
+    cluster.nodes[follower].cut = true;
+    cluster.lost = Some(kind::LEARN);
+    cluster.run(millis(500));
+    propose(&mut cluster, leader, SessionId::NONE, 1, &1_u64.to_le_bytes());
+    cluster.run(millis(100));
+    assert_eq!(cluster.statuses(), [Status::Done]);
+
+    // Its read index covers both slots, which it learns in one turn.
+    cluster.restart_with(follower, |config| config.newest_version = 1);
+    cluster.nodes[follower].cut = false;
+    cluster.run(millis(200));
+    read(&mut cluster, follower, millis(200));
+    cluster.lost = None;
+    cluster.run(millis(200));
+    assert!(cluster.nodes[follower].halted.is_some());
+    assert_eq!(cluster.statuses(), []);
 }
