@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 pub use crate::one_line::{breaks_line, one_line};
 pub use crate::prometheus::{MetricWriter, series_name};
+pub use crate::size::parse_size;
 
 /// The operation under which a turn describes the messages that it receives from its own node. Incarnations begin at 1.
 pub const OWN_MESSAGES: OperationId = OperationId { incarnation: Incarnation(0), number: 0 };

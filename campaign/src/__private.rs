@@ -1,8 +1,8 @@
 //! What the other crates of Seedfast need. It may change in any release.
 
+pub use crate::base::encoding::{InvalidText, decode, decode_leniently};
 pub use crate::base::exact_time::{TimeUnit, exact_down_to};
 pub use crate::base::old_program::{OLD_PROGRAM_FAILED, UPGRADE_FROM, with_old_program};
-pub use crate::base::secrets::encodings::percent_decoded;
 pub use crate::base::secrets::{
     is_secret_field, is_secret_header, is_secret_name, looks_generated, mask, mask_data,
 };
@@ -37,7 +37,6 @@ pub use crate::run::threads::WorkerThreads;
 pub use crate::run::trial::Trial;
 pub use crate::show::CAUGHT_PANIC_LEVEL;
 pub use crate::show::recorded::{DescribedEvent, recorded_page};
-pub use crate::store::privacy::decode_leniently;
 pub use crate::store::written_times::without_units;
 pub use crate::testing::directed::{judge_directed, name_with_settings};
 

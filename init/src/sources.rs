@@ -4,8 +4,8 @@ pub(super) use seedfast_languages::__private::projects::{
     ProjectFile, listens, mentions, names_in, pattern, port, route, uses_http, variables_read_by,
 };
 
+use seedfast_campaign::__private::decode_leniently;
 use seedfast_campaign::__private::is_secret_name;
-use seedfast_campaign::scenario_files::decode;
 use seedfast_campaign::text::shell_word;
 use seedfast_languages::__private::projects::{CONTAINERS_PLUGIN, MOST_ENTRIES, ProjectView};
 use std::collections::VecDeque;
@@ -22,7 +22,8 @@ const SIDE_DIRECTORIES: [&str; 8] =
 /// Returns the text of a small file, and an empty one for anything else.
 pub(super) fn read(path: &Path) -> String {
     let is_small = path.metadata().is_ok_and(|file| file.is_file() && file.len() <= LARGEST_FILE);
-    is_small.then(|| decode(&std::fs::read(path).ok()?)).flatten().unwrap_or_default()
+    let bytes = is_small.then(|| std::fs::read(path).ok()).flatten();
+    decode_leniently(&bytes.unwrap_or_default())
 }
 
 /// Returns the files with one of some endings, the shallow ones first.

@@ -1,41 +1,41 @@
-//! Parses and formats durations such as `10m`, `1.5s` and `200ms`.
+//! Parses and formats durations such as `1m30s`, `1.5s` and `200ms`.
 
 use crate::base::exact_time::{TimeUnit, exact_down_to};
 use crate::base::user_error::UserError;
+use humantime::DurationError;
+use std::time::Duration;
 
-/// Parses a duration and returns it in nanoseconds.
+/// Parses the value of a flag and returns it in nanoseconds.
 ///
 /// # Errors
-/// If it is not a positive decimal number followed by ns, us, ms, s, m, h or d.
+/// If it is not a positive duration.
 pub fn parse(text: &str) -> Result<u64, UserError> {
-    nanoseconds(text).filter(|nanos| *nanos > 0).ok_or_else(|| {
+    // `--for 5M` is a mistyped `5m`, and would run for five months.
+    let time = parse_duration(text).filter(|time| !time.is_zero() && !text.contains('M'));
+    time.and_then(|time| time.as_nanos().try_into().ok()).ok_or_else(|| {
         UserError::new(format!(
-            "`{text}` is not a duration; write a number and a unit, such as 10m, 1.5s or 200ms"
+            "`{text}` is not a duration; write a number and a unit, such as 10m, 1m30s, 1.5s or 200ms"
         ))
     })
 }
 
-fn nanoseconds(text: &str) -> Option<u64> {
-    let unit_at = text.find(|c: char| c.is_ascii_alphabetic())?;
-    let (number, unit) = text.split_at(unit_at);
-    let unit: u64 = match unit {
-        "ns" => 1,
-        "us" => 1_000,
-        "ms" => 1_000_000,
-        "s" => 1_000_000_000,
-        "m" => 60_000_000_000,
-        "h" => 3_600_000_000_000,
-        "d" => 86_400_000_000_000,
-        _ => return None,
-    };
-    let (whole, fraction) = number.trim().split_once('.').unwrap_or((number.trim(), "0"));
-    let digits = |text: &str| !text.is_empty() && text.len() < 19 && text.bytes().all(|b| b.is_ascii_digit());
-    if !digits(whole) || !digits(fraction) {
-        return None;
+/// Parses a duration in a flag or a cluster file.
+pub fn parse_duration(text: &str) -> Option<Duration> {
+    match humantime::parse_duration(text) {
+        Err(DurationError::NumberOverflow) => rounded_down(text),
+        parsed => parsed.ok(),
     }
-    let scale = 10u128.pow(fraction.len() as u32);
-    let fraction = u128::from(unit) * fraction.parse::<u128>().ok()? / scale;
-    whole.parse::<u64>().ok()?.checked_mul(unit)?.checked_add(u64::try_from(fraction).ok()?)
+}
+
+/// Multiplies a decimal number by its unit. `humantime` refuses to round, even `0.333h` and the `33.333333333333336s`
+/// that a script computes.
+fn rounded_down(text: &str) -> Option<Duration> {
+    let number = text.trim_end().trim_end_matches(char::is_alphabetic);
+    let unit = humantime::parse_duration(&format!("1{}", &text[number.len()..])).ok()?;
+    let (whole, fraction) = number.trim().split_once('.')?;
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+    let nanos = digits.checked_mul(unit.as_nanos())? / 10_u128.checked_pow(fraction.len() as u32)?;
+    Some(Duration::from_nanos(nanos.try_into().ok()?))
 }
 
 /// Formats a duration in the two largest units that fit, for a summary: `2 h 13 min`, `41.3 s`, `12 ms`.
@@ -67,7 +67,7 @@ pub(crate) fn approximate(nanos: u64) -> String {
 }
 
 /// Formats a duration so that [`parse`] returns it exactly.
-pub(crate) fn exact(time: std::time::Duration) -> String {
+pub(crate) fn exact(time: Duration) -> String {
     exact_down_to(TimeUnit::Seconds, time.as_nanos() as i128)
 }
 
@@ -80,15 +80,51 @@ pub(crate) fn time(nanos: u64) -> String {
 mod tests {
     use super::*;
 
+    const SECOND: u64 = 1_000_000_000;
+
     #[test]
-    fn durations_are_parsed_and_formatted() {
-        assert_eq!(parse("10m"), Ok(600_000_000_000));
-        assert_eq!(parse("1.5s"), Ok(1_500_000_000));
-        assert_eq!(parse("200ms"), Ok(200_000_000));
-        assert_eq!(parse("0.25 h"), Ok(900_000_000_000));
-        for wrong in ["", "10", "s", "-1s", "0s", "1.s", ".5s", "1e9s", "5 weeks", "99999999999999d"] {
+    fn every_unit_takes_whole_numbers_and_fractions() {
+        for (text, nanos) in [
+            ("7ns", 7),
+            ("7us", 7_000),
+            ("200ms", 200_000_000),
+            ("007s", 7 * SECOND),
+            ("10m", 600 * SECOND),
+            ("2h", 7_200 * SECOND),
+            ("400d", 400 * 86_400 * SECOND),
+            ("1.5s", 1_500_000_000),
+            (" 0.25 h", 900 * SECOND),
+            ("18446744073.709551615s", u64::MAX),
+            // These are rounded down to nanoseconds, not to seconds.
+            ("1.9ns", 1),
+            ("0.333h", 1_198_800_000_000),
+            ("0.0001d", 8_640_000_000),
+            ("0.333333333m", 19_999_999_980),
+            ("33.333333333333336s", 33_333_333_333),
+            ("1.500000000000000000s", 1_500_000_000),
+        ] {
+            assert_eq!(parse(text), Ok(nanos), "{text}");
+        }
+    }
+
+    #[test]
+    fn units_can_be_combined_and_spelled_out() {
+        for (text, seconds) in [("1m30s", 90), ("2min", 120), ("2 h 13 min", 7_980), ("1 week", 604_800)] {
+            assert_eq!(parse(text), Ok(seconds * SECOND), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_flag_needs_a_positive_number_and_an_unambiguous_unit() {
+        for wrong in
+            ["", "0", "10", "s", "-1s", "0s", "0.1ns", "1.s", ".5s", "1,5s", "1e9s", "5M", "99999999999999d"]
+        {
             assert!(parse(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_summary_has_the_two_largest_units() {
         assert_eq!(human(7_983_000_000_000), "2 h 13 min");
         assert_eq!(human(41_340_000_000), "41.3 s");
         assert_eq!(human(12_000_000), "12 ms");

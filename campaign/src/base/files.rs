@@ -1,5 +1,6 @@
 //! Writes files atomically.
 
+use crate::base::encoding::decode;
 use crate::base::user_error::UserError;
 use std::fs;
 use std::io::{self, Write};
@@ -85,7 +86,7 @@ pub fn read_text(path: &Path) -> Result<String, UserError> {
         return Err(problem(format!("it has {} bytes, a bundle has at most {LARGEST}", found.len())));
     }
     let bytes = fs::read(path).map_err(|error| problem(plain(&error)))?;
-    String::from_utf8(bytes).map_err(|_| problem("it is not text, so it is not a bundle".to_owned()))
+    decode(&bytes).map_err(|why| problem(format!("{why} if it is a bundle")))
 }
 
 /// Formats an error without the number that the standard library appends.

@@ -1,6 +1,7 @@
 //! What all rooms use: text, errors, files, signals, seeds and the identity of the build.
 
 pub mod duration;
+pub(crate) mod encoding;
 pub(crate) mod exact_time;
 pub mod files;
 pub(crate) mod hint;

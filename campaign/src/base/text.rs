@@ -219,11 +219,7 @@ pub(crate) fn wrapped(items: &[String], most: usize) -> Vec<String> {
 
 /// Formats one word of a command so that a POSIX shell passes it on unchanged.
 pub fn shell_word(word: &str) -> String {
-    let is_plain = |letter: char| letter.is_alphanumeric() || "_-+./:,@%".contains(letter);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+    shlex::Quoter::new().allow_nul(true).quote(word).expect("only NUL can be refused").into_owned()
 }
 
 /// Formats a path as an argument of a command, which must not be taken for an option.
@@ -247,26 +243,10 @@ pub fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a str>) -> Option<
     names
         // A much longer word is not near, and its distance is expensive.
         .filter(|name| wrong.len() <= 8 * name.len())
-        .map(|name| (distance(&wrong.to_lowercase(), name), name))
+        .map(|name| (strsim::levenshtein(&wrong.to_lowercase(), name), name))
         .filter(|(distance, name)| *distance <= (name.len() / 3).max(2) && *distance < name.len())
         .min()
         .map(|(_, name)| name)
-}
-
-/// Returns the number of insertions, deletions and replacements of one character that lead from one word to the other.
-fn distance(from: &str, to: &str) -> usize {
-    let to: Vec<char> = to.chars().collect();
-    let mut row: Vec<usize> = (0..=to.len()).collect();
-    for (i, a) in from.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, b) in to.iter().enumerate() {
-            let replaced = diagonal + usize::from(a != *b);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(diagonal + 1).min(row[j] + 1);
-        }
-    }
-    row[to.len()]
 }
 
 #[cfg(test)]

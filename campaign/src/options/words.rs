@@ -39,23 +39,10 @@ pub(crate) struct CommandWords {
 }
 
 impl CommandWords {
-    /// Splits a line as a shell does: at blanks outside of quotes.
+    /// Splits a line as a shell does.
     pub(crate) fn split(line: &str, locate: fn(&Path) -> PathBuf) -> Result<Self, UserError> {
-        let (mut typed, mut word, mut quote) = (Vec::new(), None::<String>, None);
-        let mut letters = line.chars();
-        while let Some(letter) = letters.next() {
-            match (quote, letter) {
-                (None, '\'' | '"') => quote = Some(letter),
-                (None, '\\') => word.get_or_insert_default().extend(letters.next()),
-                (None, _) if letter.is_whitespace() => typed.extend(word.take()),
-                _ if quote == Some(letter) => quote = None,
-                _ => word.get_or_insert_default().push(letter),
-            }
-        }
-        if let Some(quote) = quote {
-            return Err(UserError::new(format!("the quote {quote} is not closed")));
-        }
-        let mut typed = typed.into_iter().chain(word);
+        let unfinished = || UserError::new("a quote is not closed, or a backslash ends the line");
+        let mut typed = shlex::split(line).ok_or_else(unfinished)?.into_iter();
         let words = typed.by_ref().take_while(|word| word != "--").collect();
         Ok(CommandWords { words, escaped: typed.collect(), known: Vec::new(), defaults: Vec::new(), locate })
     }

@@ -1,5 +1,6 @@
 //! A failure as a small file to commit. Unlike a bundle, it has nothing of the programs or of the build.
 
+use crate::base::encoding::decode;
 use crate::base::old_program::{self, UPGRADE_FROM};
 use crate::base::user_error::UserError;
 use crate::base::{files, layout, parameters, secrets};
@@ -257,7 +258,7 @@ impl Regression {
             format: String,
         }
         let damaged = |why: String| format!("this is not a valid regression ({why}); restore or delete it");
-        let text = scenario_files::decode(bytes).ok_or_else(|| damaged("it is not text".to_owned()))?;
+        let text = decode(bytes).map_err(|why| why.to_string())?;
         let invalid = |error: toml::de::Error| damaged(located(&error, &text));
         let format = toml::from_str::<AnyFile>(&text).map_err(invalid)?.failure.format;
         match format.as_str() {

@@ -1,7 +1,8 @@
 //! Scenarios that a file describes. The path of the file, as the user typed it, is the name of the scenario, so every
 //! command that takes or prints a name works for them.
 //!
-//! This crate does not know their format. The program [installs](install) a parser.
+//! This crate does not know their format. The program [installs](install) a parser, and the matcher of
+//! `.gitignore`, which a protocol then need not compile.
 
 use crate::base::parameters;
 pub use crate::base::parameters::scenario_words;
@@ -11,34 +12,26 @@ use crate::run::executor::with_reads;
 use crate::store::inputs::ScenarioInputs;
 pub use crate::store::scenario_source::ScenarioSource;
 use seedfast_sim::Scenario;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 /// Builds a scenario from its files.
 pub type ScenarioParser = fn(&mut ScenarioSource) -> Result<&'static dyn Scenario, UserError>;
 
+/// Returns those of a project's files that git ignores. All paths are absolute, and have no links to directories.
+pub type IgnoreFilter = fn(project: &Path, files: &[&Path]) -> BTreeSet<PathBuf>;
+
 /// What the commands and sentences of a report consist of, beside names.
 const OWN_WORDS: &str = "seedfast replay shrink show fixed --verbose seedfast-failures shrunk.repro docker pull compose \
     server client test volume user";
 
-static PARSER: OnceLock<ScenarioParser> = OnceLock::new();
+static INSTALLED: OnceLock<(ScenarioParser, IgnoreFilter)> = OnceLock::new();
 static LOADED: Mutex<Vec<(&'static dyn Scenario, &'static ScenarioSource)>> = Mutex::new(Vec::new());
 
 /// Lets the commands of this process take the path of a `.toml` file as a scenario.
-pub fn install(parser: ScenarioParser) {
-    PARSER.get_or_init(|| parser);
-}
-
-/// Decodes text as editors save it: UTF-8, or UTF-16 with a byte order mark, and with any line breaks.
-pub fn decode(bytes: &[u8]) -> Option<String> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        char::decode_utf16(bytes.as_chunks().0.iter().copied().map(unit)).collect::<Result<String, _>>().ok()
-    };
-    let text = match bytes {
-        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes)?,
-        _ => String::from_utf8(bytes.to_vec()).ok()?,
-    };
-    Some(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"))
+pub fn install(parser: ScenarioParser, ignored: IgnoreFilter) {
+    INSTALLED.get_or_init(|| (parser, ignored));
 }
 
 pub(super) fn file_name(name: &str) -> &str {
@@ -53,14 +46,14 @@ pub(crate) fn stem(name: &str) -> Option<&str> {
 
 /// Loads a scenario. The texts that a bundle has `saved` take the place of the files.
 pub(crate) fn load(name: &str, saved: Option<&ScenarioInputs>) -> Result<&'static dyn Scenario, UserError> {
-    let parse = PARSER.get().ok_or_else(|| {
+    let (parse, ignored) = INSTALLED.get().ok_or_else(|| {
         UserError::new(format!(
             "this program cannot run {name}: a cluster file needs `seedfast` with its default features, on Linux \
              x86-64 with glibc; on such a system, `cargo run --release --` starts it from a checkout"
         ))
     })?;
     parameters::refuse_redacted(name)?;
-    let mut source = ScenarioSource::new(name, saved);
+    let mut source = ScenarioSource::new(name, saved, *ignored);
     OWN_WORDS.split(' ').chain([source.name()]).for_each(secrets::add_name);
     for argument in std::env::args_os() {
         let argument = argument.to_string_lossy();

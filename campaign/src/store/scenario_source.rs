@@ -1,9 +1,10 @@
 //! Reads the files of a scenario from the disk or from a bundle, and selects what a new bundle keeps of them.
 
+use crate::base::encoding::decode;
 use crate::base::{files, names, parameters, secrets};
 use crate::store::inputs::{ScenarioInputs, hash, is_same_hash};
 use crate::store::privacy::{PrivateFiles, SECRET_DIGITS};
-use crate::store::scenario_files::{decode, file_name};
+use crate::store::scenario_files::{IgnoreFilter, file_name};
 use seedfast_sim::sorting::SharedSort;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -42,7 +43,7 @@ pub struct ScenarioSource {
 }
 
 impl ScenarioSource {
-    pub(super) fn new(name: &str, saved: Option<&ScenarioInputs>) -> Self {
+    pub(super) fn new(name: &str, saved: Option<&ScenarioInputs>, ignored: IgnoreFilter) -> Self {
         let (file, _) = parameters::split(name);
         let path = std::path::absolute(file).unwrap_or_else(|_| file.into());
         let former = saved.and_then(|saved| saved.directory.as_deref()).map(Path::new);
@@ -53,7 +54,7 @@ impl ScenarioSource {
         let mut source = ScenarioSource {
             name: names::kept(&parameters::without_secrets(name)),
             parameters: parameters::split(names::kept(name)).1,
-            private: PrivateFiles::new(&directory),
+            private: PrivateFiles::new(&directory, ignored),
             directory,
             saved: saved.cloned(),
             read,
@@ -104,7 +105,7 @@ impl ScenarioSource {
     /// Reads the description itself, with `\n` as its line break and without a byte order mark.
     pub fn description(&mut self) -> Result<String, String> {
         let name = file_name(self.name);
-        let text = decode(&self.fetch(name)?).ok_or("it is not text; save it as UTF-8")?;
+        let text = decode(&self.fetch(name)?).map_err(|why| why.to_string())?;
         self.record(name, text.as_bytes());
         self.needed.insert(name.to_owned());
         Ok(text)

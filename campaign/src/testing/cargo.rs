@@ -102,7 +102,7 @@ mod tests {
     fn the_flags_of_the_build_are_kept_and_the_filters_dropped() {
         for (typed, kept) in [
             ("--workspace --no-fail-fast -- --test-threads 1", " --workspace"),
-            ("-q -pshop --features a,b orders", " -pshop --features a,b --tests"),
+            ("-q -pshop --features a,b orders", " -pshop --features 'a,b' --tests"),
             ("--release --test simulation orders", " --release --test simulation"),
         ] {
             assert_eq!(super::build_flags(&typed.split(' ').map(str::to_owned).collect::<Vec<_>>()), kept);

@@ -107,7 +107,8 @@ const PROTOCOL_BUILDS: [(&str, &str); 6] = [
 const WITHOUT_PROGRAMS: [&[&str]; 2] =
     [&["-p", "seedfast-protocol"], &["-p", "seedfast", "--no-default-features", "--features", "contracts"]];
 /// The crates, and the features of crates, that these leave out.
-const ONLY_FOR_PROGRAMS: &str = "requests linux kernel languages containers init compcol sha1_smol";
+const ONLY_FOR_PROGRAMS: &str =
+    "requests linux kernel languages containers init compcol flate2 ignore sha1_smol";
 /// What a protocol leaves out besides. `seedfast` has these commands in every build.
 const FURTHER_COMMANDS: &str = "campaign/jepsen";
 

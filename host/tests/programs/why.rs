@@ -137,7 +137,7 @@ fn a_wrong_command_of_a_test_is_refused() {
         ("why", "name one seed or one bundle"),
         ("why 3 --runs 5", "--runs 5: write a number from 100"),
         ("show 3 --out", "--out needs a value"),
-        ("shrink 'a.repro", "the quote ' is not closed"),
+        ("shrink 'a.repro", "a quote is not closed"),
         ("replay absent.repro", "there is no bundle"),
         ("fixed 3 --rate 3/2", "is not a rate"),
         ("fixed 3 --confidence 100", "write a percentage"),

@@ -55,7 +55,11 @@ fn encodings_surroundings_and_long_lines_change_nothing() {
     let report =
         format!("<testsuite>{PASSED}<testcase name='é'><failure>wrong</failure></testcase></testsuite>");
     let long_tag = format!("<testsuite{}", " ".repeat((1 << 20) - "<testsuite><test".len()));
-    let forms: [Vec<u8>; 6] = [
+    let forms: [Vec<u8>; 7] = [
+        format!("<?xml version='1.0' encoding='ISO-8859-1'?>{report}")
+            .chars()
+            .map(|letter| letter as u8)
+            .collect(),
         format!("\u{feff}{report}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect(),
         report.chars().map(|letter| letter as u8).collect(),
         format!("<!DOCTYPE testsuite>{report}").into(),

@@ -205,6 +205,7 @@ fn ignored_files_are_only_hashed_with_and_without_git() {
     ended(without_git.env("PATH", "/nonexistent").current_dir(scratch.path()).output()).exits(1);
     let bundle = read_text(scratch.file(BUNDLE));
     assert!(!bundle.contains("madeup") && bundle.contains("ordinary text"), "{bundle}");
+    assert!(bundle.contains("negated text"), "{bundle}");
 
     assert!(Command::new("git").args(["init", "-q", scratch.path()]).status().unwrap().success());
     fs::create_dir_all(scratch.file(".git/info")).unwrap();
@@ -213,6 +214,39 @@ fn ignored_files_are_only_hashed_with_and_without_git() {
     assert!(!bundle.contains("madeup") && !bundle.contains("ordinary text"), "{bundle}");
     drop(scratch);
     run(&elsewhere(&bundle), "replay b.repro").exits(2).notes("local.conf").notes("has only its hash");
+}
+
+#[test]
+fn a_worktree_has_the_excludes_and_the_settings_of_its_repository() {
+    let cluster = failing("cat *.txt */*.txt >/dev/null");
+    let scratch = project(&[("main/excludes of mine", "configured.txt")]);
+    let git = |line: &[&str]| {
+        let mut git = Command::new("git");
+        git.current_dir(scratch.file("main")).args(["-c", "user.name=a", "-c", "user.email=a@example.com"]);
+        assert!(git.args(line).output().unwrap().status.success(), "{line:?}");
+    };
+    git(&["init"]);
+    git(&["commit", "--allow-empty", "--no-gpg-sign", "-m", "a"]);
+    git(&["worktree", "add", "../linked"]);
+    git(&["config", "core.excludesFile", &scratch.file("main/excludes of mine")]);
+    git(&["config", "core.ignoreCase", "true"]);
+    for (name, text) in [
+        ("main/.git/info/exclude", "excluded.txt"),
+        ("linked/c.toml", &cluster),
+        ("linked/.gitignore", "UPPER.txt\n{{name}}/\nclosed/\n!closed/a.txt\n*.{txt,md}\n"),
+        ("linked/configured.txt", "madeup one"),
+        ("linked/excluded.txt", "madeup two"),
+        ("linked/upper.txt", "madeup three"),
+        ("linked/{{name}}/a.txt", "madeup four"),
+        ("linked/closed/a.txt", "madeup five"),
+        ("linked/plain.txt", "ordinary text"),
+    ] {
+        fs::create_dir_all(scratch.0.join(name).parent().unwrap()).unwrap();
+        scratch.put(name, text);
+    }
+    run(&scratch, &CAMPAIGN.replace("c.toml", "linked/c.toml")).exits(1);
+    let bundle = read_text(scratch.file(BUNDLE));
+    assert!(!bundle.contains("madeup") && bundle.contains("ordinary text"), "{bundle}");
 }
 
 #[test]

@@ -11,8 +11,5 @@ pub fn print_line(line: impl Display) {
 
 /// Returns `word` as a shell needs it.
 pub fn quoted(word: &str) -> String {
-    match word.chars().all(|c| c.is_alphanumeric() || "-_./:=,+@%".contains(c)) {
-        true => word.into(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
+    shlex::Quoter::new().allow_nul(true).quote(word).expect("only NUL can be refused").into_owned()
 }

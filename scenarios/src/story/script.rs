@@ -153,16 +153,8 @@ fn endpoint(story: &Story, word: &str) -> Result<u8, String> {
 }
 
 fn time(word: &str) -> Result<Duration, String> {
-    let (digits, factor) = if let Some(digits) = word.strip_suffix("ms") {
-        (digits, 1_000_000)
-    } else if let Some(digits) = word.strip_suffix("us") {
-        (digits, 1_000)
-    } else if let Some(digits) = word.strip_suffix('s') {
-        (digits, 1_000_000_000)
-    } else {
-        return Err(format!("`{word}` is not a time: write 500ms, 2s or 80us"));
-    };
-    Ok(Duration::from_nanos(number::<u64>(digits)? * factor))
+    let nanos = humantime::parse_duration(word).ok().and_then(|time| time.as_nanos().try_into().ok());
+    nanos.map(Duration::from_nanos).ok_or_else(|| format!("`{word}` is not a time: write 500ms, 2s or 80us"))
 }
 
 fn signed(word: &str) -> Result<i64, String> {

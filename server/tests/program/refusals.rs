@@ -48,7 +48,8 @@ fn invalid_flags_are_refused_before_any_file_is_created() {
     format("1", "1=127.0.0.1:99999", &[], &["host:port"]);
     format("1", "127.0.0.1:7101", &[], &["id=host:port"]);
     format("1", "1=a:1,1=b:1", &[], &["twice"]);
-    format("1", THREE, &["--size", "1GB"], &["KiB"]);
+    format("1", THREE, &["--size", "1.5GiB"], &["KiB"]);
+    format("1", THREE, &["--size", "1GB"], &["--size", "4096"]);
     format("1", THREE, &["--size", "1MiB"], &["--size", "16MiB"]);
     format("1", THREE, &["--size", "16777217"], &["--size", "4096"]);
     format("1", THREE, &["--name", "a b"], &["letters"]);

@@ -77,16 +77,3 @@ pub(super) fn escaped_places(text: &str, value: &str) -> impl Iterator<Item = Ra
         (text[start..end] != *value).then_some(start..end)
     })
 }
-
-/// Replaces the escapes of a URL, such as `%20`.
-pub fn percent_decoded(text: &str) -> Vec<u8> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let digits = part.get(..2).filter(|digits| !digits.starts_with('+'));
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend(part.bytes().skip(if byte.is_some() { 2 } else { 0 }));
-    }
-    bytes
-}

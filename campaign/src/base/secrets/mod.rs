@@ -1,12 +1,13 @@
 //! The secrets that this process has read, which no bundle or report may contain, and the names that masking must spare.
 
-pub(crate) mod encodings;
+mod encodings;
 mod marked;
 mod names;
 
 pub use marked::{is_secret_field, is_secret_header};
 pub use names::{is_secret_name, looks_generated};
 
+use percent_encoding::percent_decode_str;
 use seedfast_sim::sorting::SharedSort;
 use serde::ser::Error;
 use serde::{Serialize, Serializer};
@@ -104,7 +105,7 @@ pub(crate) fn add_settings(line: &str, secrecy: Secrecy) {
     }
     if let Some(password) = password_of_url(line) {
         add_value(password, Secrecy::Credential);
-        add_value(&String::from_utf8_lossy(&encodings::percent_decoded(password)), Secrecy::Credential);
+        add_value(&percent_decode_str(password).decode_utf8_lossy(), Secrecy::Credential);
     }
 }
 

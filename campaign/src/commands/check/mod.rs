@@ -71,7 +71,7 @@ fn read(path: &Path, model: Option<ConsistencyModel>) -> Result<HistoryFile, Str
         return Err("it is a directory: name the history in it, such as history.edn".into());
     }
     let file = File::open(path).map_err(|error| files::plain(&error))?;
-    read_history(&mut BufReader::with_capacity(1 << 16, file), model).map_err(|error| error.what)
+    read_history(&mut BufReader::new(file), model).map_err(|error| error.what)
 }
 
 fn usual_model(history: &ClientHistory) -> Result<ConsistencyModel, String> {

@@ -1,10 +1,10 @@
 //! Decides which files of a project are private, and adds the secrets in them to those that reports mask.
 
 mod credentials;
-mod ignored;
 
+use crate::base::encoding::{decode, decode_leniently};
 use crate::store::inputs::hash;
-use crate::store::scenario_files::decode;
+use crate::store::scenario_files::IgnoreFilter;
 use crate::store::scenario_source::TEXT_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -20,21 +20,9 @@ pub(super) struct PrivateFiles {
     places: BTreeSet<PathBuf>,
     /// The hashes of their contents, by which a link, a copy or another spelling of a path is recognised.
     hashes: BTreeSet<String>,
-    /// The files that git was not asked about yet.
+    /// The files that `ignored` has not been applied to yet.
     undecided: BTreeSet<String>,
-}
-
-/// Decodes a file that may hold secrets. One comment in a legacy encoding must not hide them, so that is read as Latin-1.
-pub fn decode_leniently(bytes: &[u8]) -> String {
-    let mixed = || {
-        let mut text = String::new();
-        for chunk in bytes.utf8_chunks() {
-            text += chunk.valid();
-            text.extend(chunk.invalid().iter().copied().map(char::from));
-        }
-        decode(text.as_bytes())
-    };
-    decode(bytes).or_else(mixed).unwrap_or_default()
+    ignored: IgnoreFilter,
 }
 
 /// Returns the text of a file, or none if that is binary.
@@ -43,13 +31,14 @@ fn settings_text(bytes: &[u8]) -> String {
 }
 
 impl PrivateFiles {
-    pub(super) fn new(project: &Path) -> Self {
+    pub(super) fn new(project: &Path, ignored: IgnoreFilter) -> Self {
         PrivateFiles {
             project: project.canonicalize().unwrap_or_else(|_| project.to_owned()),
             paths: BTreeSet::new(),
             places: BTreeSet::new(),
             hashes: BTreeSet::new(),
             undecided: BTreeSet::new(),
+            ignored,
         }
     }
 
@@ -113,7 +102,7 @@ impl PrivateFiles {
             }
         }
         let places = Vec::from_iter(paths_by_place.keys().map(PathBuf::as_path));
-        for place in ignored::select(&self.project, &places) {
+        for place in (self.ignored)(&self.project, &places) {
             credentials::add_suspected(&place);
             self.paths.extend(paths_by_place.get(&place).into_iter().flatten().cloned());
             self.places.insert(place);

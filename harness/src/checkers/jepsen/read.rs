@@ -5,8 +5,9 @@ use super::{JepsenEntry, keyword};
 use crate::checkers::{
     ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, MalformedHistory,
 };
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use seedfast_sim::__private::BTreeMap;
-use std::io::BufRead;
+use std::io::{BufRead, BufReader};
 
 /// The number of the first process that has a name instead of a number.
 const FIRST_NAMED_PROCESS: u64 = 1_000_000_000;
@@ -42,7 +43,10 @@ impl HistoryFile {
         source: &mut dyn BufRead,
         model: Option<ConsistencyModel>,
     ) -> Result<HistoryFile, MalformedHistory> {
-        let mut parser = DatumParser::new(source);
+        // UTF-8 passes unchanged, so that the parser refuses damage where a decoder would replace it.
+        let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source);
+        let mut decoded = BufReader::with_capacity(1 << 16, decoded);
+        let mut parser = DatumParser::new(&mut decoded);
         let ignores_time = model.is_some_and(ConsistencyModel::is_causal);
         let mut reader = HistoryReader { line: 1, ignores_time, ..HistoryReader::default() };
         let mut result = reader.read(&mut parser);
@@ -134,10 +138,8 @@ fn invocation_of(completion: &JepsenEntry) -> JepsenEntry {
 
 impl HistoryReader {
     fn read(&mut self, parser: &mut DatumParser<'_>) -> Result<(), String> {
-        match parser.peek() {
-            Some(0xfe | 0xff) => return Err("the text is UTF-16: save it as UTF-8".into()),
-            Some(0x1f) => return Err("the file is compressed: decompress it first".into()),
-            _ => _ = "\u{feff}".bytes().all(|byte| parser.accept(byte)),
+        if parser.peek() == Some(0x1f) {
+            return Err("the file is compressed: decompress it first".into());
         }
         match parser.skip_ignored(0)? {
             None | Some(b'{' | b'[' | b'(' | b'#') => self.read_maps(parser),

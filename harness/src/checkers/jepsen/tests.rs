@@ -2,16 +2,40 @@
 
 use super::{HistoryFile, json_lines_to_edn};
 use crate::checkers::Datum;
-use std::io::BufReader;
+use std::io::{self, BufReader, Read};
 
 const LINES: &str = r#"{"index":0,"time":0,"process":3,"type":"invoke","f":"cas","value":[null,2]}
 {"index":1,"time":0,"process":3,"type":"info","f":"cas","value":[null,2],"why":"timeout"}
 "#;
 
-/// Reads one byte at a time, so that every token spans chunks, and exports the history.
+/// Yields one byte at a time, so that every token spans chunks.
+struct SingleBytes<'a>(&'a [u8]);
+
+impl Read for SingleBytes<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        (&mut self.0).take(1).read(buffer)
+    }
+}
+
+/// Reads a history, and exports it.
 fn read(text: &str) -> Result<String, String> {
-    let file = HistoryFile::read(&mut BufReader::with_capacity(1, text.as_bytes()));
+    read_bytes(text.as_bytes())
+}
+
+fn read_bytes(bytes: &[u8]) -> Result<String, String> {
+    let file = HistoryFile::read(&mut BufReader::new(SingleBytes(bytes)));
     file.map(|file| file.history.json_lines()).map_err(|error| error.what)
+}
+
+#[test]
+fn utf_16_gives_the_same_history_and_damaged_utf_8_none() {
+    let marked = format!("\u{feff}{LINES}");
+    for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+        let bytes: Vec<u8> = marked.encode_utf16().flat_map(unit).collect();
+        assert_eq!(read_bytes(&bytes).as_deref(), Ok(LINES));
+    }
+    let damaged = [marked.as_bytes(), b"{\"f\":\"caf\xe9\"}"].concat();
+    assert!(read_bytes(&damaged).unwrap_err().starts_with("line 3: the text is not UTF-8"));
 }
 
 #[test]

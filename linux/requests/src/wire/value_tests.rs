@@ -5,7 +5,7 @@ use super::fuzz::fuzz;
 use super::sql::{self, SqlDialect};
 use super::text::{CUT_MARK, LONGEST_TEXT, escaped};
 use super::{WireCursor, mysql, postgres, printable, protobuf};
-use miniz_oxide::deflate::compress_to_vec;
+use miniz_oxide::deflate::{compress_to_vec, compress_to_vec_zlib};
 
 fn unhex(text: &str) -> Vec<u8> {
     (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
@@ -101,6 +101,8 @@ fn compressed_data_is_whole_or_marked() {
     let mut member = unhex("1f8b08080000000002ff6e002b48cc4c51000070f993c105000000");
     assert_shows(&member.repeat(2), "paid paid ", gunzip);
     assert_eq!(gunzip(&member[..15]), "pa .. (cut: the gzip ends early)");
+    assert_eq!(gunzip(&member[..26]), "paid  .. (cut: the gzip ends early)");
+    assert_eq!([gunzip(b""), gunzip(b"{}")], ["", "(2 bytes of damaged gzip)"]);
     member[14] ^= 1;
     assert_eq!(gunzip(&member), "(27 bytes of damaged gzip)");
     let inflate = |length| {
@@ -108,6 +110,22 @@ fn compressed_data_is_whole_or_marked() {
     };
     assert_eq!(inflate(MOST_INFLATED), "1048576");
     assert!(inflate(MOST_INFLATED + 1).ends_with("a .. (cut: the deflate holds more than 1 MiB)"));
+}
+
+#[test]
+fn no_beginning_of_a_deflated_body_passes_for_the_whole() {
+    let body = b"paid ".repeat(20_000);
+    for packed in [compress_to_vec(&body, 6), compress_to_vec_zlib(&body, 6)] {
+        let inflate = |length| decompressed(&packed[..length], "deflate", |plain| plain.len().to_string());
+        assert_eq!(inflate(packed.len()), "100000");
+        for text in (1..packed.len()).map(inflate) {
+            assert!(
+                text.ends_with("the deflate ends early)") || text.ends_with("damaged deflate)"),
+                "{text}"
+            );
+        }
+        assert!(inflate(packed.len() - 1).starts_with("paid paid "));
+    }
 }
 
 #[test]

@@ -3,7 +3,8 @@
 use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
 use crate::cluster::shell_words;
-use seedfast_campaign::scenario_files::{ScenarioSource, decode};
+use seedfast_campaign::__private::decode;
+use seedfast_campaign::scenario_files::ScenarioSource;
 use std::path::Path;
 
 /// The directory of a node in which the programs appear that a relative path names. Their place on the machine would
@@ -70,8 +71,9 @@ impl ParsedCommand {
             command.words[0] = format!("{OWN_PROGRAMS}/{}", steps.join("/"));
             command.executable = source.directory().join(&program).canonicalize().ok();
         } else {
-            let script =
-                decode(&super::programs::read(entry, path, source)?).filter(|text| text.starts_with("#!"));
+            let script = decode(&super::programs::read(entry, path, source)?)
+                .ok()
+                .filter(|text| text.starts_with("#!"));
             let unknown = || {
                 entry.mistake(format!("{program} is no executable, and has no first line such as #!/bin/sh"))
             };

@@ -4,7 +4,8 @@ use super::programs::{plain, read, unreadable};
 use super::projects::is_installed;
 use super::values::{ParseResult, TomlEntry, in_order};
 use crate::platform::FileOrigin;
-use seedfast_campaign::scenario_files::{ScenarioSource, decode};
+use seedfast_campaign::__private::decode;
+use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::join_path;
 use seedfast_sim::sorting::SharedSort;
 use std::fs::File;
@@ -138,7 +139,7 @@ fn as_script(bytes: Vec<u8>) -> Vec<u8> {
     // Only its first bytes are examined at first, because decoding copies a file, which may be large.
     let may_be_script =
         bytes.iter().take(4).any(|byte| *byte == b'#') && bytes.iter().take(6).any(|byte| *byte == b'!');
-    let script = may_be_script.then(|| decode(&bytes)).flatten().filter(|text| text.starts_with("#!"));
+    let script = may_be_script.then(|| decode(&bytes).ok()).flatten().filter(|text| text.starts_with("#!"));
     script.map_or(bytes, String::into_bytes)
 }
 

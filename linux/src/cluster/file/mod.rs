@@ -7,6 +7,7 @@ mod container;
 mod dotenv;
 mod files;
 mod host_names;
+mod ignored;
 mod judges;
 mod keys;
 mod lifecycle;
@@ -25,10 +26,11 @@ use crate::Cluster;
 use crate::FileSystem;
 use crate::cluster::run::failed_boot::BootRecord;
 use crate::kernel::ProgramRole;
+pub use ignored::ignored_files;
 use keys::keys_of;
-use seedfast_campaign::__private::{mask, pause_status};
+use seedfast_campaign::__private::{decode_leniently, mask, pause_status};
 use seedfast_campaign::names::kept;
-use seedfast_campaign::scenario_files::{ScenarioSource, decode, scenario_words};
+use seedfast_campaign::scenario_files::{ScenarioSource, scenario_words};
 use seedfast_campaign::user_error::UserError;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::sorting::SharedSort;
@@ -192,10 +194,11 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
             Ok(cluster.image_archive(source.directory().join(path.text()?)))
         })?,
         "root_certificates" => elements.try_fold(cluster, |cluster, path| {
-            let pem = decode(&programs::read(path, path.text()?, source)?);
-            let pem = pem.filter(|pem| pem.contains("-----BEGIN CERTIFICATE-----"));
-            Ok(cluster
-                .root_certificate(pem.ok_or_else(|| path.needs("files of certificates in PEM format"))?))
+            let pem = decode_leniently(&programs::read(path, path.text()?, source)?);
+            if !pem.contains("-----BEGIN CERTIFICATE-----") {
+                return Err(path.needs("files of certificates in PEM format"));
+            }
+            Ok(cluster.root_certificate(pem))
         })?,
         "spin_limit" if entry.duration()? < Duration::from_millis(10) => {
             return Err(entry.needs("at least 10ms"));

@@ -7,8 +7,9 @@ use super::values::{Mistake, ParseResult, TomlEntry};
 use super::{container, host_names, projects};
 use crate::Cluster;
 use crate::kernel::ProgramRole;
+use seedfast_campaign::__private::decode;
 use seedfast_campaign::names::kept;
-use seedfast_campaign::scenario_files::{ScenarioSource, decode};
+use seedfast_campaign::scenario_files::ScenarioSource;
 
 fn keys(role: ProgramRole) -> Vec<&'static str> {
     keys_of(match role {
@@ -91,8 +92,8 @@ pub(super) fn add(
         cluster.last().files.push((path, contents));
     }
     for (path, bytes, _) in &templates.copied {
-        let text =
-            decode(bytes).ok_or_else(|| program.mistake(format!("the template {path} is not text")))?;
+        let text = decode(bytes)
+            .map_err(|why| program.mistake(format!("cannot read the template {path}: {why}")))?;
         cluster = cluster.template(path, text);
     }
     cluster = host_names::apply(cluster, program)?;

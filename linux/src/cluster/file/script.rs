@@ -8,6 +8,7 @@ use super::values::{ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::plan::nanos;
 use seedfast_campaign::__private::{FaultWording, TimeUnit, exact_down_to, without_units};
+use seedfast_campaign::duration::parse_duration;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_sim::__private::{
     CommandReceiver, PlanKey, PlanNumbers, RunFault, RunPlan, RunSchedule, TimedFault, is_effect_name,
@@ -31,7 +32,7 @@ fn needs_unit(field: &str) -> bool {
 }
 
 fn parse_time(text: &str) -> Option<serde_json::Number> {
-    let time = nanos(humantime::parse_duration(text.trim_start_matches('-')).ok()?) as i64;
+    let time = nanos(parse_duration(text.trim_start_matches('-'))?) as i64;
     Some(if text.starts_with('-') { -time } else { time }.into())
 }
 
@@ -43,7 +44,7 @@ enum StepTime {
 
 impl StepTime {
     fn read(entry: TomlEntry<'_>) -> ParseResult<Self> {
-        match entry.value.as_str().and_then(|text| humantime::parse_duration(text.strip_prefix(BOOT)?).ok()) {
+        match entry.value.as_str().and_then(|text| parse_duration(text.strip_prefix(BOOT)?)) {
             Some(time) => Ok(StepTime::InBoot(nanos(time))),
             None => Ok(StepTime::InFaults(nanos(entry.duration()?))),
         }

@@ -1,6 +1,8 @@
 //! The values of a TOML document with their places, so that every mistake has a line.
 
 use super::keys::keys_of;
+use seedfast_boundary::__private::parse_size;
+use seedfast_campaign::duration::parse_duration;
 use seedfast_campaign::text::nearest;
 use seedfast_sim::sorting::SharedSort;
 use std::ops::RangeInclusive;
@@ -37,25 +39,6 @@ const SYNONYMS: [(&str, &str); 18] = [
     ("volumes", "files"),
     ("init", "setup"),
 ];
-
-const SIZE_UNITS: [(&str, usize); 10] = [
-    ("", 1),
-    ("B", 1),
-    ("kB", 1_000),
-    ("MB", 1_000_000),
-    ("GB", 1_000_000_000),
-    ("TB", 1_000_000_000_000),
-    ("KiB", 1 << 10),
-    ("MiB", 1 << 20),
-    ("GiB", 1 << 30),
-    ("TiB", 1 << 40),
-];
-
-fn parse_size(text: &str) -> Option<usize> {
-    let (digits, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
-    let (_, factor) = SIZE_UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit.trim()))?;
-    factor.checked_mul(digits.parse().ok()?).filter(|bytes| *bytes > 0)
-}
 
 /// Returns the next step for a user who wrote `wrong` instead of one of `valid`.
 pub(super) fn suggestion(wrong: &str, valid: &[&str]) -> String {
@@ -158,7 +141,8 @@ impl<'a> TomlEntry<'a> {
     }
 
     pub(super) fn size(self) -> ParseResult<usize> {
-        let bytes = self.word().ok().and_then(|text| parse_size(text.trim()));
+        let bytes = self.word().ok().and_then(|text| usize::try_from(parse_size(&text)?).ok());
+        let bytes = bytes.filter(|bytes| *bytes > 0);
         bytes.ok_or_else(|| self.needs("a whole number above 0 of bytes, KiB, MiB or GiB, such as \"64MiB\""))
     }
 
@@ -167,7 +151,7 @@ impl<'a> TomlEntry<'a> {
     }
 
     pub(super) fn duration(self) -> ParseResult<Duration> {
-        let time = self.value.as_str().and_then(|text| humantime::parse_duration(text).ok());
+        let time = self.value.as_str().and_then(parse_duration);
         let time = time.filter(|time| *time <= Duration::from_hours(30 * 24));
         time.ok_or_else(|| {
             self.needs("a time of at most 30 days with its unit, such as \"1.5s\" or \"200ms\"")
@@ -182,16 +166,5 @@ impl<'a> TomlEntry<'a> {
             let names = Vec::from_iter(options.iter().map(|(name, _)| *name));
             self.mistake(format!("`{}` cannot be `{text}`; {}", self.key, suggestion(text, &names)))
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::parse_size;
-
-    #[test]
-    fn a_size_is_a_positive_number_with_a_known_unit() {
-        assert_eq!(["7", "64MiB", "2 gb"].map(parse_size), [7, 64 << 20, 2_000_000_000].map(Some));
-        assert_eq!(["", "0", "-1", "MiB", "1.5GiB", "1é", "99999999999GiB"].map(parse_size), [None; 7]);
     }
 }

@@ -1,6 +1,7 @@
 //! Environments: directories with a `bin` whose programs run only with the rest of the directory.
 
 use crate::kernel::settings::SYSTEM_PATHS;
+use percent_encoding::percent_decode_str;
 use seedfast_sim::sorting::SharedSort;
 use serde_json::Value;
 use std::fs::read_to_string;
@@ -58,12 +59,6 @@ fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 /// Reads the origin of a package (PEP 610).
 fn editable_project(metadata: &Path) -> Option<PathBuf> {
     let origin: Value = serde_json::from_str(&read_to_string(metadata.join("direct_url.json")).ok()?).ok()?;
-    let mut parts = origin["url"].as_str()?.strip_prefix("file://")?.split('%');
-    let mut path = Vec::from(parts.next()?);
-    for part in parts {
-        let (escape, rest) = part.split_at_checked(2)?;
-        path.push(u8::from_str_radix(escape, 16).ok()?);
-        path.extend(rest.bytes());
-    }
-    String::from_utf8(path).ok().filter(|_| origin["dir_info"]["editable"] == true).map(PathBuf::from)
+    let path = percent_decode_str(origin["url"].as_str()?.strip_prefix("file://")?).decode_utf8().ok()?;
+    (origin["dir_info"]["editable"] == true).then(|| PathBuf::from(&*path))
 }

@@ -13,7 +13,7 @@ pub(super) struct ReportedCase {
     pub(super) output: String,
 }
 
-/// Quotes a word for a shell.
+/// Quotes a word for a shell on a node. The node reads these bytes, so the quotes of `shlex` would change stored runs.
 pub(super) fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }

@@ -1,5 +1,6 @@
 //! Reads a file with credentials, in the encodings in which editors and shells save text.
 
+use encoding_rs::UTF_8;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
@@ -22,16 +23,15 @@ pub(crate) fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
     }
 }
 
-/// Converts UTF-16 with a byte order mark, which Windows PowerShell writes by default, to UTF-8 without one. Other bytes
-/// stay as they are.
+/// Converts UTF-16 with a byte order mark, which Windows PowerShell writes by default, to UTF-8 without one.
+///
+/// Other bytes stay as they are: the mark of UTF-8 belongs to one spelling of a password, and a damaged password has to be
+/// refused, not repaired.
 pub(super) fn to_utf8(bytes: Vec<u8>) -> Vec<u8> {
-    let (unit, rest): (fn([u8; 2]) -> u16, _) = match &bytes[..] {
-        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
-        _ => return bytes,
-    };
-    let (pairs, []) = rest.as_chunks() else { return bytes };
-    String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>()).map_or(bytes, String::into_bytes)
+    match UTF_8.decode(&bytes) {
+        (text, encoding, false) if encoding != UTF_8 => text.into_owned().into_bytes(),
+        _ => bytes,
+    }
 }
 
 /// Removes what an editor does not show at the ends of a line: white space, a byte order mark (also of a file that was

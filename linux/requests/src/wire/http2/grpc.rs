@@ -5,7 +5,7 @@ use crate::wire::compression::decompressed;
 use crate::wire::request::{RequestSubject, TypedRequest};
 use crate::wire::text::{described, escaped};
 use crate::wire::{WireCursor, WireExchange, WireMessage, protobuf};
-use seedfast_campaign::__private::percent_decoded;
+use percent_encoding::percent_decode_str;
 use seedfast_campaign::text::count;
 
 const STATUSES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND ALREADY_EXISTS \
@@ -101,7 +101,7 @@ pub(super) fn add_response(
     if let Some(details) =
         half.fields.get("grpc-message").filter(|details| !details.is_empty() && *details != text)
     {
-        text += &format!(": {}", escaped(&percent_decoded(details)));
+        text += &format!(": {}", escaped(&percent_decode_str(details).collect::<Vec<_>>()));
     }
     match &messages[..] {
         [] => {}

@@ -1,7 +1,8 @@
 //! The files of a Compose project, on the disk or in a bundle.
 
 use crate::cluster::file::secrets::{conceal_env_file, conceal_secret};
-use seedfast_campaign::scenario_files::{ScenarioSource, decode};
+use seedfast_campaign::__private::{decode, decode_leniently};
+use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::{ComposeFiles, join_path};
 use std::path::Path;
 
@@ -32,12 +33,13 @@ impl ComposeFiles for ProjectSource<'_> {
 
     fn text(&mut self, path: &str) -> Result<String, String> {
         let path = portable(path, self.0);
-        Ok(decode(&self.0.read(&path)?).ok_or("it is not text; save it as UTF-8")?)
+        decode(&self.0.read(&path)?).map_err(|why| why.to_string())
     }
 
     fn private_text(&mut self, path: &str) -> Result<String, String> {
-        self.0.conceal_file(&portable(path, self.0));
-        self.text(path)
+        let path = portable(path, self.0);
+        self.0.conceal_file(&path);
+        Ok(decode_leniently(&self.0.read(&path)?))
     }
 
     fn conceal(&mut self, name: &str, value: &str) {
