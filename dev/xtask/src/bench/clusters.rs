@@ -3,7 +3,6 @@
 
 use super::service::Programs;
 use crate::{TaskError, TaskResult, failed, shell};
-use seedfast_server::access::Access;
 use seedfast_server::launcher::{
     ChildProcess, LoopbackCluster, PATIENCE, POLL_INTERVAL, PortPool, loopback, poll,
 };
@@ -32,8 +31,6 @@ pub(super) struct Spent {
     pub(super) commands: f64,
     pub(super) enters: f64,
     pub(super) cpu_us: f64,
-    /// The part of the processor time that was used by threads that write recordings.
-    pub(super) recorder_us: f64,
 }
 
 impl Spent {
@@ -42,7 +39,6 @@ impl Spent {
             commands: self.commands - before.commands,
             enters: self.enters - before.enters,
             cpu_us: self.cpu_us - before.cpu_us,
-            recorder_us: self.recorder_us - before.recorder_us,
         }
     }
 }
@@ -53,12 +49,6 @@ impl Kv {
         let cluster =
             LoopbackCluster::new(&programs.server, place, PortPool::TOOLS, 1..=3).map_err(failure)?;
         cluster.format_all(SIZE, &[]).map(|()| Kv(cluster)).map_err(failure)
-    }
-
-    /// Sets the authority of the replicas' certificates, while they require TLS of clients.
-    pub(super) fn trust(&mut self, authority: Option<&Path>) -> TaskResult {
-        self.0.access = Access::from_files(authority, None).map_err(TaskError::Cannot)?;
-        Ok(())
     }
 
     /// Starts the replicas with these additional options, and waits for a leader.
@@ -72,31 +62,14 @@ impl Kv {
         self.0.nodes.iter_mut().for_each(|node| node.child = None);
     }
 
-    /// Waits until the `INFO` of a replica contains `field`, and returns the address at which that one serves clients.
-    fn reporting(&self, field: &str) -> TaskResult<String> {
-        let found =
-            self.0.wait(field, || (0..NODES.into()).find(|index| self.0.info(*index).contains(field)));
-        found.map(|index| loopback(self.0.nodes[index].clients)).map_err(failure)
-    }
-
     /// Returns the address of the leader.
     pub(super) fn leader(&self) -> TaskResult<String> {
-        self.reporting("role:master")
-    }
-
-    /// Returns the address of a replica that follows a leader.
-    pub(super) fn follower(&self) -> TaskResult<String> {
-        self.reporting("master_link_status:up")
-    }
-
-    /// Returns the name of the replicas' runtime.
-    pub(super) fn runtime(&self) -> TaskResult<String> {
-        let name = || self.0.info(0).lines().find_map(|line| Some(line.strip_prefix("runtime:")?.to_owned()));
-        self.0.wait("the name of the runtime", name).map_err(failure)
+        let leader = || (0..NODES.into()).find(|index| self.0.info(*index).contains("role:master"));
+        self.0.wait("a leader", leader).map(|index| loopback(self.0.nodes[index].clients)).map_err(failure)
     }
 
     /// Returns a number in the `INFO` of the replica at `address`.
-    pub(super) fn counter(&self, address: &str, name: &str) -> Option<f64> {
+    fn counter(&self, address: &str, name: &str) -> Option<f64> {
         let info = self.0.info(self.0.nodes.iter().position(|node| loopback(node.clients) == address)?);
         info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.trim().parse().ok())
     }
@@ -112,7 +85,6 @@ impl Kv {
             commands: self.counter(&self.leader()?, "total_commands_processed").unwrap_or(0.0),
             enters: addresses.filter_map(|address| self.counter(&address, "ring_enters")).sum(),
             cpu_us: self.processes().map(|child| cpu_us(child.id())).sum(),
-            recorder_us: self.processes().map(|child| recorder_us(child.id())).sum(),
         })
     }
 
@@ -123,23 +95,12 @@ impl Kv {
 }
 
 /// Returns the processor time of a process so far, including threads that have ended.
-pub(super) fn cpu_us(process: u32) -> f64 {
+fn cpu_us(process: u32) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let ticks = |index: usize| fields.get(index).and_then(|field| field.parse::<f64>().ok()).unwrap_or(0.0);
     // The fields are in hundredths of a second (proc(5), `utime` and `stime`).
     (ticks(11) + ticks(12)) * 10_000.0
-}
-
-/// Returns the processor time so far of a process's threads that write recordings.
-fn recorder_us(process: u32) -> f64 {
-    let threads = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
-    let time = |thread: std::fs::DirEntry| {
-        let file = |name| std::fs::read_to_string(thread.path().join(name)).ok();
-        file("comm").filter(|name| name.trim() == "recorder")?;
-        file("schedstat")?.split(' ').next()?.parse::<f64>().ok()
-    };
-    threads.filter_map(time).sum::<f64>() / 1000.0
 }
 
 /// Three members of etcd.

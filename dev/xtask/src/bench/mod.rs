@@ -8,12 +8,7 @@ mod first_build;
 mod page;
 mod pauses;
 mod raft;
-mod reads;
-mod record;
-mod runtimes;
-mod security;
 mod service;
-mod start;
 
 pub(crate) use page::origin;
 
@@ -32,9 +27,6 @@ pub(crate) struct BenchArgs {
     /// Runs of each benchmark [default: 5, and 1 of `first-build`]
     #[arg(long, value_name = "N", value_parser = crate::positive())]
     runs: Option<u64>,
-    /// Another server, with which `start` compares this one
-    #[arg(long, value_name = "FILE")]
-    other_binary: Option<String>,
     /// A directory with `raft`, `seedfast-kv` and its `examples`, which `--only raft` and `--only kv` then do not build
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
@@ -56,8 +48,6 @@ enum BenchKind {
     Example(&'static str, &'static str),
     /// The server is compared with etcd.
     Service,
-    /// The server is restarted.
-    Start,
     /// A function runs it this number of times, but only if it is named.
     Long(fn(u64, &mut Figures) -> TaskResult),
     /// Likewise, and beside another commit.
@@ -71,7 +61,7 @@ const SERVICES: &str = "example-services";
 
 /// Each benchmark with its name for `--only`, which is the first part of its figures' names. Figures of other systems
 /// and of the machine have other first parts.
-const BENCHES: [(&str, BenchKind); 19] = [
+const BENCHES: [(&str, BenchKind); 18] = [
     ("host", BenchKind::Example(SERVICES, "bench")),
     ("world", BenchKind::Example("seedfast-sim", "raw")),
     ("core", BenchKind::Example("seedfast-core", "throughput")),
@@ -80,7 +70,6 @@ const BENCHES: [(&str, BenchKind); 19] = [
     ("histories", BenchKind::Example("seedfast-harness", "histories")),
     (ALLOCATIONS, BenchKind::Example("seedfast-server", "allocations")),
     ("kv", BenchKind::Service),
-    (start::FIGURES, BenchKind::Start),
     ("everything", BenchKind::Long(everything)),
     (executables::FIGURES, BenchKind::Long(executables::measure)),
     ("failover", BenchKind::Long(pauses::failover)),
@@ -119,8 +108,7 @@ pub(crate) fn run(args: &BenchArgs) -> TaskResult {
         let (runs, mut figures) = (args.runs.unwrap_or(usual_runs), Figures::default());
         match kind {
             BenchKind::Example(package, name) => example(package, name, runs, &mut figures),
-            BenchKind::Service => service::measure(runs, only, args.programs.as_deref(), &mut figures),
-            BenchKind::Start => start::measure(runs, args.other_binary.as_deref(), &mut figures),
+            BenchKind::Service => service::measure(runs, args.programs.as_deref(), &mut figures),
             BenchKind::Long(measure) => measure(runs, &mut figures),
             BenchKind::FirstBuild(measure) => measure(runs, &args.against, &mut figures),
             BenchKind::Raft(measure) => {
@@ -192,7 +180,7 @@ fn everything(runs: u64, figures: &mut Figures) -> TaskResult {
 mod tests {
     #[test]
     fn long_benchmarks_run_only_if_they_are_named() {
-        let counts = ["", "kv", "kv.record", "kv.allocations", "first-build", "first-build.run", "absent"];
-        assert_eq!(counts.map(|only| super::chosen(only).len()), [9, 2, 1, 1, 3, 1, 0]);
+        let counts = ["", "kv", "kv.put", "kv.allocations", "first-build", "first-build.run", "absent"];
+        assert_eq!(counts.map(|only| super::chosen(only).len()), [8, 2, 1, 1, 3, 1, 0]);
     }
 }

@@ -12,14 +12,10 @@
 //!   that sleeps
 //! - `kv.syscalls_per_command.64`: the system calls of all three replicas together; `kv.cpu_us_per_put.N`: their
 //!   processor time
-//! - `kv.record_...`: see [`record`]; `kv.get_per_s.lease...` and its relatives: see [`reads`]
-//! - `kv.security...`: see [`security`]
-//! - `kv.runtimes...`: see [`runtimes`]
 //! - `machine.load`: the load average of the last minute; other programs on the machine affect every figure
 
 use super::clusters::{Etcd, Kv};
 use super::figures::Figures;
-use super::{reads, record, runtimes, security};
 use crate::{TaskResult, cannot, dist, shell};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -66,33 +62,13 @@ impl Programs {
     }
 }
 
-/// Measures everything `runs` times, or only reads, the runtimes, or the cost of recording or of security if `only` selects that.
-pub(super) fn measure(runs: u64, only: &str, built: Option<&Path>, figures: &mut Figures) -> TaskResult {
+/// Measures everything `runs` times.
+pub(super) fn measure(runs: u64, built: Option<&Path>, figures: &mut Figures) -> TaskResult {
     let programs = built.map_or_else(Programs::build, Programs::within)?;
     let place = shell::target().join("bench-service");
     let _ = std::fs::remove_dir_all(&place);
     shell::write(&place.join("probe"), "")?;
     let mut kv = Kv::format(&programs, &place)?;
-    if only.starts_with(record::FIGURES) {
-        for round in 1..=runs {
-            eprintln!("recording {round}/{runs}");
-            record::measure(&programs, &mut kv, &place, figures)?;
-            figures.add("machine.load", load());
-        }
-        let _ = std::fs::remove_dir_all(&place);
-        record::compare(figures);
-        return Ok(());
-    }
-    if only == reads::FIGURES {
-        let measured = (0..runs).try_for_each(|_| reads::measure(&mut kv, figures));
-        let _ = std::fs::remove_dir_all(&place);
-        return measured;
-    }
-    if only == security::FIGURES {
-        let measured = (0..runs).try_for_each(|_| security::measure(&programs, &mut kv, &place, figures));
-        let _ = std::fs::remove_dir_all(&place);
-        return measured;
-    }
     let mut etcd = Etcd::start(&place)?;
     if etcd.is_none() {
         eprintln!(
@@ -101,10 +77,6 @@ pub(super) fn measure(runs: u64, only: &str, built: Option<&Path>, figures: &mut
     }
     for round in 1..=runs {
         eprintln!("service {round}/{runs}");
-        runtimes::measure(&programs, &mut kv, etcd.as_ref(), figures)?;
-        if only == runtimes::FIGURES {
-            continue;
-        }
         kv.start(&[])?;
         floor(&programs, &place, figures)?;
         for (name, clients, connections) in LOADS {
@@ -135,16 +107,11 @@ pub(super) fn measure(runs: u64, only: &str, built: Option<&Path>, figures: &mut
         let measured = puts(&programs, &kv.leader()?, "resp", 1, 1, &["--busy"])?;
         figures.add("kv.busy_p50_us.1", measured["p50_us"]);
         kv.stop();
-        reads::measure(&mut kv, figures)?;
-        security::measure(&programs, &mut kv, &place, figures)?;
-        record::measure(&programs, &mut kv, &place, figures)?;
         figures.add("machine.load", load());
     }
     drop((kv, etcd));
     let _ = std::fs::remove_dir_all(&place);
     compare(figures);
-    runtimes::compare(figures);
-    record::compare(figures);
     Ok(())
 }
 
@@ -210,7 +177,7 @@ fn object(command: &mut Command) -> TaskResult<PrintedFigures> {
 }
 
 /// Returns the requests per second of one test of `redis-benchmark`.
-pub(super) fn pipelined(to: &str, test: &str, bytes: u32) -> TaskResult<f64> {
+fn pipelined(to: &str, test: &str, bytes: u32) -> TaskResult<f64> {
     let port = to.rsplit(':').next().unwrap_or_default();
     let mut benchmark = shell::command("redis-benchmark");
     benchmark.args(["-p", port, "-P", "64", "-c", "50", "-n", REQUESTS, "-t", test, "--csv"]);

@@ -2,7 +2,6 @@
 
 mod causes;
 mod files;
-mod kinds;
 mod protocols;
 mod search;
 
@@ -42,11 +41,8 @@ pub(crate) struct KnownBugsArgs {
     /// Compare with this `seedfast`, over the files without `[rules]`
     #[arg(long, value_name = "FILE")]
     other_binary: Option<PathBuf>,
-    /// Instead, continue after failures and count the kinds of each cluster file's bug
-    #[arg(long, conflicts_with_all = ["searches", "controls", "other_binary"])]
-    kinds: bool,
     /// Instead, count the reports that show the events which `causes.txt` lists for their bugs
-    #[arg(long, conflicts_with_all = ["searches", "controls", "other_binary", "kinds", "files"])]
+    #[arg(long, conflicts_with_all = ["searches", "controls", "other_binary", "files"])]
     causes: bool,
 }
 
@@ -74,8 +70,8 @@ pub(crate) fn run(args: &KnownBugsArgs) -> TaskResult {
     let files = Vec::from_iter(
         files.iter().filter(|file| names.iter().any(|name| file.is_called(name))).chain(&further),
     );
-    if (args.kinds || args.causes) && files.is_empty() {
-        return cannot("--kinds and --causes measure only cluster files; name one, or the group `files`");
+    if args.causes && files.is_empty() {
+        return cannot("--causes measures only cluster files; name one, or the group `files`");
     }
     if !files.is_empty() {
         files
@@ -85,9 +81,6 @@ pub(crate) fn run(args: &KnownBugsArgs) -> TaskResult {
         let binary = args.binary.clone().map_or_else(|| build(Flavour::USUAL).map(|built| built.path), Ok)?;
         if args.causes {
             return causes::count(&files, &binary, args.base, args.budget.as_secs_f64());
-        }
-        if args.kinds {
-            return kinds::count(&files, &binary, base, args.budget.as_secs_f64());
         }
         for file in files {
             // A seed draws nearly the same faults for all files, so that one lucky seed would decide the mean.

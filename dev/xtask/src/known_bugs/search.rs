@@ -2,7 +2,6 @@
 
 use crate::campaign::{lowest_failure, summary};
 use crate::{TaskResult, cannot, shell};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::process::Command;
 
@@ -53,15 +52,6 @@ impl fmt::Display for BugEffort {
     }
 }
 
-/// The sums over campaigns that continue after failures.
-#[derive(Default)]
-pub(super) struct BugKinds {
-    pub(super) seeds: u64,
-    pub(super) failures: u64,
-    /// The number of seeds with each kind.
-    pub(super) kinds: BTreeMap<String, u64>,
-}
-
 /// A scenario, and the program with the command line of `seedfast` that runs it.
 pub(super) struct BugCampaign {
     program: Command,
@@ -89,31 +79,6 @@ impl BugCampaign {
         run.args(["--jobs=1", "--rerun=0", "--watchdog=5m", "--no-shrink", "--out"]).arg(out.path());
         let output = shell::output(run.arg(format!("--seeds={seed}..{}", seed + 1)))?;
         Ok((output.status.code() == Some(1)).then(|| String::from_utf8_lossy(&output.stdout).into_owned()))
-    }
-
-    /// Runs seeds from `first` on, until `enough` have failed or `budget` CPU seconds are used.
-    pub(super) fn collect_kinds(&self, first: u64, budget: f64, enough: u64) -> TaskResult<BugKinds> {
-        let out = tempfile::tempdir().or_else(|error| cannot(format!("no temporary directory: {error}")))?;
-        let start = shell::time_of_descendants()?;
-        let mut found = BugKinds::default();
-        let mut used = 0.0;
-        while found.failures < enough && used < budget * 0.95 {
-            // Each campaign boots anew, so each is as long as all earlier ones together.
-            let seed = first + found.seeds;
-            let mut run = self.command("run");
-            run.args(["--jobs=1", "--rerun=0", "--watchdog=5m", "--keep-going"]);
-            run.arg(format!("--seeds={seed}..{}", seed + found.seeds.max(enough)));
-            run.arg(format!("--for={}s", (budget - used).ceil()));
-            let summary = summary(&mut run, out.path())?;
-            used = shell::time_of_descendants()? - start;
-            found.seeds += summary["seeds"].as_u64().unwrap_or(0);
-            found.failures += summary["failures"].as_u64().unwrap_or(0);
-            for signature in summary["signatures"].as_array().into_iter().flatten() {
-                let kind = signature["kind"].as_str().unwrap_or_default().to_owned();
-                *found.kinds.entry(kind).or_default() += signature["seeds"].as_u64().unwrap_or(0);
-            }
-        }
-        Ok(found)
     }
 
     /// Adds one search of at most `budget` seconds to `effort`. Without a symptom, it ends at any failure.
