@@ -13,9 +13,13 @@ pub(crate) fn has_same(path: &str) -> bool {
     shell::text(shell::command("git").args(compare)).is_ok()
 }
 
-/// Whether an example's workspace, and all our crates in its lock file, are as in the release.
+/// Whether an example, its workspace, and all our crates in that workspace's lock file, are as in the release.
 pub(crate) fn has_same_build(example: &str) -> TaskResult<bool> {
-    let lock = shell::read(&shell::root().join(example).join("Cargo.lock"))?;
+    let mut locate = shell::cargo();
+    locate.current_dir(shell::root().join(example));
+    let manifest = shell::text(locate.args(["locate-project", "--workspace", "--message-format", "plain"]))?;
+    let manifest = Path::new(manifest.trim());
+    let lock = shell::read(&manifest.with_file_name("Cargo.lock"))?;
     let arguments = ["metadata", "--format-version", "1", "--no-deps", "--locked"];
     let metadata: Value = serde_json::from_str(&shell::text(shell::cargo().args(arguments))?)
         .or_else(|error| cannot(format!("cargo's metadata is not JSON: {error}")))?;
@@ -26,5 +30,5 @@ pub(crate) fn has_same_build(example: &str) -> TaskResult<bool> {
         // The crates inherit their dependencies from the root.
         folder.is_some_and(|folder| has_same(&shell::name(folder))) && has_same("Cargo.toml")
     };
-    Ok(has_same(example) && used.all(is_same))
+    Ok(has_same(example) && has_same(&shell::name(manifest)) && used.all(is_same))
 }

@@ -56,7 +56,7 @@ enum BenchKind {
     Raft(fn(u64, &service::Programs, &mut Figures) -> TaskResult),
 }
 
-/// A workspace of its own, whose usual profile is optimised.
+/// It is outside the root workspace, and its usual profile is optimised.
 const SERVICES: &str = "example-services";
 
 /// Each benchmark with its name for `--only`, which is the first part of its figures' names. Figures of other systems
