@@ -8,7 +8,7 @@ use crate::rules::{FaultRole, FaultRule};
 use crate::sampler::Draws;
 use crate::sampler::generic::{FaultFamily, bound_delays};
 use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
-use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers, RunPlan, StormThreshold, named_numbers};
+use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers, StormThreshold};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::strike::PlannedStrike;
@@ -166,7 +166,7 @@ impl ProcessCluster {
         self.edit_schedule(move |schedule| bound_delays(schedule, longest))
     }
 
-    /// Changes every schedule after it was drawn.
+    /// Changes every schedule after it was drawn. The limits of triggers are [listed](Schedule::list_limits) among its faults.
     #[must_use]
     pub fn edit_schedule(mut self, edit: impl Fn(&mut Schedule) + Send + Sync + 'static) -> Self {
         self.edits.push(Arc::new(edit));
@@ -190,17 +190,12 @@ impl Scenario for ProcessCluster {
     }
 
     fn plan(&self, seed: u64) -> Plan {
-        self.plan_typed(seed).released()
-    }
-
-    fn plan_typed(&self, seed: u64) -> RunPlan {
         let mut plan = self.spec.plan(self.nodes, &self.settings, None, seed);
         // An edit gets the plans for which it was written.
         if self.edits.is_empty() {
-            draw_pace(plan.schedule_mut(), &Draws::new(self.spec.name, seed));
+            draw_pace(&mut plan.schedule, &Draws::new(self.spec.name, seed));
         } else {
-            plan.schedule_mut()
-                .edit_released(&mut |schedule| self.edits.iter().for_each(|edit| edit(schedule)));
+            plan.schedule.edit(|schedule| self.edits.iter().for_each(|edit| edit(schedule)));
         }
         plan
     }
@@ -210,22 +205,18 @@ impl Scenario for ProcessCluster {
     }
 
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
-        self.spec.exploration_scope(&self.plan_typed(seed))
+        self.spec.exploration_scope(&self.plan(seed))
     }
 
-    fn calm(&self) -> BTreeMap<String, u64> {
-        named_numbers(&ProcessSpec::calm(&self.settings))
+    fn calm(&self) -> PlanNumbers {
+        ProcessSpec::calm(&self.settings)
     }
 
-    fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        self.scene_typed(&RunPlan::of_released(plan), seed)
-    }
-
-    fn scene_typed(&self, plan: &RunPlan, _seed: u64) -> Result<Box<dyn Scene>, String> {
+    fn scene(&self, plan: &Plan, _seed: u64) -> Result<Box<dyn Scene>, String> {
         let observer = self.spec.observer(self.nodes, &self.settings, !self.edits.is_empty(), plan)?;
         let setup = ProcessSetup {
-            nodes: PeerSet::first(plan.schedule().nodes.into()),
-            numbers: plan.numbers().clone(),
+            nodes: PeerSet::first(plan.schedule.nodes.into()),
+            numbers: plan.workload.clone(),
         };
         Ok(Box::new(ProcessClusterScene {
             allows_storms: self.allows_storms,

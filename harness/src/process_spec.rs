@@ -9,12 +9,12 @@ use crate::rules::{FaultHost, HostKind, StrikeTracker};
 use crate::sampler::{Draws, MILLI, SECOND};
 use crate::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_boundary::{Instant, NodeId, ObservationKind, PeerSet};
-use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers, RunPlan};
+use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{KnownFailures, Nanos, Seen};
+use seedfast_sim::{KnownFailures, Nanos, Plan, Seen};
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
@@ -81,7 +81,7 @@ impl ProcessSpec {
         settings: &SettingRanges,
         search: Option<&ProtocolSearch<'_>>,
         seed: u64,
-    ) -> RunPlan {
+    ) -> Plan {
         let draws = Draws::new(self.name, seed);
         let surface = match search {
             Some(search) => self.surface_during(nodes, search.window.clone()),
@@ -93,7 +93,7 @@ impl ProcessSpec {
         let parameters = settings.iter().map(|(name, range)| {
             (PlanKey::named(name), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))
         });
-        let mut plan = RunPlan::new(schedule, parameters.chain([(PlanKey::OwnDiskDraws, 1)]).collect_map());
+        let mut plan = Plan::new(schedule, parameters.chain([(PlanKey::OwnDiskDraws, 1)]).collect_map());
         // The plans of the released samplers get no further key.
         if search.is_some() {
             plan.set(PlanKey::of_seed_kind(kind.name), 0);
@@ -113,8 +113,8 @@ impl ProcessSpec {
     }
 
     /// Returns the deviations from a plan that its families allow.
-    pub fn exploration_scope(&self, plan: &RunPlan) -> ExplorationScope {
-        let mut scope = ExplorationScope::without_faults(plan.released());
+    pub fn exploration_scope(&self, plan: &Plan) -> ExplorationScope {
+        let mut scope = ExplorationScope::without_faults(plan.clone());
         scope.kinds = self.faults.deviations();
         scope
     }
@@ -128,19 +128,19 @@ impl ProcessSpec {
         nodes: u8,
         settings: &SettingRanges,
         has_edits: bool,
-        plan: &RunPlan,
+        plan: &Plan,
     ) -> Result<ProcessObserver, String> {
         for (name, range) in settings {
             if !plan.get(&PlanKey::named(name)).is_some_and(|value| range.contains(&value)) {
                 return Err(format!("the setting `{name}` must be in {range:?}"));
             }
         }
-        let running = plan.schedule().nodes.into();
+        let running = plan.schedule.nodes.into();
         Ok(ProcessObserver {
-            strikes: StrikeTracker::of_run(&self.surface(nodes), plan.schedule())?,
+            strikes: StrikeTracker::of_run(&self.surface(nodes), &plan.schedule)?,
             grace: 0,
             judge: LogJudge::new(&self.judges),
-            end: Instant::from_nanos(plan.schedule().end),
+            end: Instant::from_nanos(plan.schedule.end),
             // An edit may add any fault.
             idle_faults: idle_faults(&self.faults.families, running, running).filter(|_| !has_edits),
             warnings: self.warnings.clone(),

@@ -5,7 +5,6 @@ use seedfast_harness::sampler::Draws;
 use seedfast_harness::sampler::generic::FaultMix;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Scene};
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 const REASON: &str = "programs are simulated only on Linux on x86-64 with glibc: use a container of `rust:1` on an x86-64 \
@@ -83,7 +82,7 @@ impl Scenario for Cluster {
     fn plan(&self, seed: u64) -> Plan {
         // A valid plan, so that a campaign reports the platform and not a mistake in it.
         let mix = FaultMix { nodes: 1, targets: &[], families: &[], window: 0..1, settle: 1 };
-        Plan { workload: BTreeMap::new(), schedule: mix.schedule(&Draws::new("cluster", seed)) }
+        Plan { workload: Default::default(), schedule: mix.schedule(&Draws::new("cluster", seed)) }
     }
 
     fn executor(&self) -> Option<&dyn PlanExecutor> {

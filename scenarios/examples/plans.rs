@@ -11,6 +11,7 @@ use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_scenarios::full_stack::servers::ShippedServers;
 use seedfast_scenarios::replicated::Replicated;
 use seedfast_scenarios::sampler::generic::FaultFamily;
+use seedfast_sim::__private::run_plan;
 use seedfast_sim::{NoTrace, RunRequest, Scenario, World};
 use std::hash::{BuildHasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -68,7 +69,7 @@ fn check(world: &mut World, scenario: &dyn Scenario, seed: u64, starts: bool) ->
         return Ok(());
     }
     let request = RunRequest { until: Some(Instant::from_nanos(0)), ..RunRequest::whole(seed, &plan) };
-    let broken = world.run_plan(request, &mut *scene, &mut NoTrace).outcome.broken;
+    let broken = run_plan(world, request, None, &mut *scene, &mut NoTrace).outcome.broken;
     broken.map_or(Ok(()), |broken| Err(broken.violation.what))
 }
 

@@ -3,8 +3,7 @@
 
 use crate::deviation::Deviation;
 use crate::plan::fields::EffectField;
-use crate::plan::{RunFault, RunSchedule};
-use crate::schedule::{Clock, Disk, Fault, Impairment, Network, Place, Ppm, Target, Turns};
+use crate::schedule::{Clock, Disk, Fault, Impairment, Network, Place, Ppm, Schedule, Target, Turns};
 use crate::strike::PlannedStrike;
 use crate::strike::lies::LieRule;
 use crate::strike::operator::OperatorStep;
@@ -21,7 +20,7 @@ const ALWAYS: Ppm = 1_000_000;
 
 type Checked = Result<(), String>;
 
-impl RunSchedule {
+impl Schedule {
     /// Checks that the world can execute the schedule, because a saved schedule can hold anything.
     ///
     /// # Errors
@@ -96,14 +95,14 @@ impl RunSchedule {
         Ok(())
     }
 
-    pub(crate) fn check_fault(&self, fault: &RunFault) -> Checked {
+    pub(crate) fn check_fault(&self, fault: &Fault) -> Checked {
         if let Some(Target::Node(node)) = fault.target() {
             self.check_node(node)?;
         }
+        bounded("lasts", fault.lasts().unwrap_or_default())?;
         match fault {
-            RunFault::Plain(fault) => self.check_plain(fault),
-            RunFault::Strike(strike) => self.check_strike(strike),
-            RunFault::Deviation { deviation, .. } => match *deviation {
+            Fault::Strike(strike) => self.check_strike(strike),
+            Fault::Deviation { deviation, .. } => match *deviation {
                 Deviation::Message { from, to, delay, .. } => {
                     self.check_link(from, to)?;
                     bounded("delay", delay.unwrap_or_default())
@@ -116,13 +115,6 @@ impl RunSchedule {
                 Deviation::Crash { downtime, .. } => bounded("downtime", downtime),
                 Deviation::Timer { .. } => Ok(()),
             },
-            RunFault::Program(..) => Ok(()),
-        }
-    }
-
-    fn check_plain(&self, fault: &Fault) -> Checked {
-        bounded("lasts", fault.lasts().unwrap_or_default())?;
-        match fault {
             Fault::Sever { from, to, .. } | Fault::Clog { from, to, .. } => self.check_link(*from, *to),
             Fault::Flap { from, to, period, .. } => {
                 self.check_link(*from, *to)?;
@@ -173,6 +165,7 @@ impl RunSchedule {
             | Fault::Misdirect { .. }
             | Fault::DiskFull { .. }
             | Fault::Impair { .. }
+            | Fault::Program { .. }
             | Fault::Heal => Ok(()),
         }
     }
@@ -208,10 +201,7 @@ impl RunSchedule {
             }
             EffectField::Count(_) | EffectField::Kinds(_) => Ok(()),
             // These are checked for the strike as a whole.
-            EffectField::Lasts(_)
-            | EffectField::Endpoints(_)
-            | EffectField::Plain(_)
-            | EffectField::Part(_) => Ok(()),
+            EffectField::Lasts(_) | EffectField::Endpoints(_) | EffectField::Part(_) => Ok(()),
         }
     }
 
@@ -222,10 +212,10 @@ impl RunSchedule {
         check_probability("chance", rule.follow_up.map_or(0, |follow_up| follow_up.chance))?;
         check_probability("share", rule.late.map_or(0, |late| late.share))?;
         rule.limits.iter().try_for_each(|limit| {
-            if matches!(limit, Fault::Heal | Fault::Control { .. }) {
-                return Err("neither the heal nor a command can be a limit".into());
+            if !limit.can_be_limit() {
+                return Err("a limit is a plain fault, and neither the heal nor a command".into());
             }
-            self.check_fault(&limit.clone().into()).map_err(|what| format!("the limit `{limit}`: {what}"))
+            self.check_fault(limit).map_err(|what| format!("the limit `{limit}`: {what}"))
         })
     }
 

@@ -14,8 +14,8 @@ use crate::context::{QueuedEvent, StreamPayload, WorldContext};
 use crate::effects::Effect;
 use crate::network::{ArrivalKind, NetworkModel};
 use crate::nodes::{Node, NodeTable};
-use crate::plan::RunSchedule;
 use crate::scene::{ClientId, ClientInput, ClientOutbox, ClientOutput, Scene, Violation};
+use crate::schedule::Schedule;
 use crate::timers::{NEVER, TimerCheck, Timers};
 use crate::trace::{fate, stop};
 use seedfast_boundary::{
@@ -90,7 +90,7 @@ impl ClientModel {
     }
 
     /// Creates the clients of a schedule, which have not started yet.
-    pub(crate) fn configure(&mut self, schedule: &RunSchedule) {
+    pub(crate) fn configure(&mut self, schedule: &Schedule) {
         (self.node_count, self.client_count) = (schedule.nodes.into(), schedule.clients.into());
         self.clients.resize_with(self.clients.len().max(self.client_count), ClientEndpoint::default);
         for client in &mut self.clients[..self.client_count] {

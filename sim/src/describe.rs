@@ -1,6 +1,5 @@
 //! The exact descriptions of faults that traces contain. Reports have their own wording.
 
-use crate::plan::RunFault;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Place, Target};
 use crate::strike::sentence::traced_sentence;
 use crate::trace::codec::commands::program_command;
@@ -62,17 +61,6 @@ impl fmt::Display for Impairment {
 
 fn describe_command(command: &str, target: Target, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     write!(f, "send the command `{command}` to {target}")
-}
-
-impl fmt::Display for RunFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            RunFault::Plain(fault) => fault.fmt(f),
-            RunFault::Strike(strike) => f.write_str(&traced_sentence(strike)),
-            RunFault::Deviation { deviation, .. } => deviation.fmt(f),
-            RunFault::Program(target, fault) => describe_command(&program_command(fault), *target, f),
-        }
-    }
 }
 
 impl fmt::Display for Fault {
@@ -142,10 +130,7 @@ impl fmt::Display for Fault {
             }
             Fault::Drift { target, drift } => write!(f, "drift {target}: {drift:+} ppb"),
             Fault::Step { target, by } => write!(f, "step {target}: wall clock {by:+} ns"),
-            Fault::Control { target, command } => match self.encoded_fault() {
-                Some(fault) => fault.fmt(f),
-                None => describe_command(command, *target, f),
-            },
+            Fault::Control { target, command } => describe_command(command, *target, f),
             Fault::Freeze { target, .. } => write!(f, "freeze the clocks of {target}{}", For(self.lasts())),
             Fault::DiskDegrade { target, disk, .. } => {
                 write!(
@@ -205,6 +190,9 @@ impl fmt::Display for Fault {
                 }
             }
             Fault::Heal => f.write_str("heal"),
+            Fault::Strike(strike) => f.write_str(&traced_sentence(strike)),
+            Fault::Deviation { deviation, .. } => deviation.fmt(f),
+            Fault::Program { target, fault } => describe_command(&program_command(fault), *target, f),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Deviations: faults that strike exactly one message, timer or output, and leave the run before it unchanged.
 //!
-//! The world executes them itself. [`Deviation::fault`] returns the entry that stands for one in a [`Schedule`](crate::Schedule).
+//! The world executes them itself. `deviation.into()` gives the [`Fault`](crate::Fault) for a schedule.
 
 use crate::schedule::{Loss, Nanos};
 use core::fmt;

@@ -62,8 +62,6 @@ use chacha20::ChaCha8Rng;
 use chacha20::rand_core::{Rng, SeedableRng};
 use seedfast_boundary::random::mix;
 
-pub use crate::compat::names::draw::*;
-
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Purpose of a draw.

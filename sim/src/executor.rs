@@ -1,28 +1,9 @@
 //! The interface of scenarios that run their plans elsewhere.
 
 use crate::draw::Branch;
-use crate::explanation::{Explanation, ExplanationRequest, FileCopyRequest, SourceFrame, StopPoint};
-use crate::plan::RunPlan;
+use crate::explanation::{Explanation, ExplanationRequest, SourceFrame};
 use crate::suite::SuiteTest;
-use crate::world::PlanRun;
 use crate::{Plan, RunOutput, RunRequest, TraceSink};
-
-/// A diagnostic replay.
-#[derive(Clone, Copy, Debug)]
-#[allow(missing_docs, reason = "`ExplanationRequest` documents the fields of the same names")]
-pub struct DiagnosedRun<'a> {
-    pub run: PlanRun<'a>,
-    pub environment: &'a [(String, String)],
-    pub stop: Option<StopPoint>,
-    pub files: Option<&'a FileCopyRequest>,
-}
-
-impl<'a> DiagnosedRun<'a> {
-    /// Requests the explanation of a run as it is.
-    pub fn of(run: PlanRun<'a>) -> Self {
-        DiagnosedRun { run, environment: &[], stop: None, files: None }
-    }
-}
 
 /// Runs the plans of a scenario whose worlds cannot share a process, such as one of whole programs.
 #[doc(hidden)]
@@ -32,7 +13,7 @@ pub trait PlanExecutor {
         None
     }
 
-    /// Runs a plan as `World::run_branch` does, without keeping its trace.
+    /// Runs a plan as `run_plan` does with a branch, without keeping its trace.
     ///
     /// # Errors
     /// One sentence that says why the plan cannot be run.
@@ -50,7 +31,7 @@ pub trait PlanExecutor {
         true
     }
 
-    /// Runs a plan as `World::run_plan` does.
+    /// Runs a plan as `run_plan` does.
     ///
     /// # Errors
     /// One sentence that says why the plan cannot be run.
@@ -120,49 +101,5 @@ pub trait PlanExecutor {
     /// Returns the path on the real machine of one of those files.
     fn machine_path_of(&self, on_node: &str) -> String {
         on_node.to_owned()
-    }
-
-    // The engine calls only the following forms of the methods that take a plan. By default they call the released ones.
-
-    /// Does what [`execute`](Self::execute) does, or with a branch [`execute_branch`](Self::execute_branch).
-    fn execute_typed(
-        &self,
-        run: PlanRun<'_>,
-        branch: Option<Branch>,
-        trace: &mut dyn TraceSink,
-    ) -> Result<RunOutput, String> {
-        run.with_released(|request| match branch {
-            Some(branch) => self.execute_branch(request, branch),
-            None => self.execute(request, trace),
-        })
-    }
-
-    /// Does what [`explain`](Self::explain) does.
-    fn explain_typed(
-        &self,
-        run: DiagnosedRun<'_>,
-        trace: &mut dyn TraceSink,
-    ) -> Result<Option<Explanation>, String> {
-        run.with_released(|request| self.explain(request, trace))
-    }
-
-    /// Does what [`shares_boot`](Self::shares_boot) does.
-    fn shares_boot_typed(&self, one: &RunPlan, other: &RunPlan) -> bool {
-        self.shares_boot(&one.released(), &other.released())
-    }
-
-    /// Does what [`list_drawn_faults`](Self::list_drawn_faults) does.
-    fn list_drawn_faults_typed(&self, seed: u64, plan: &RunPlan) -> Result<Option<RunPlan>, String> {
-        Ok(self.list_drawn_faults(seed, &plan.released())?.as_ref().map(RunPlan::of_released))
-    }
-
-    /// Does what [`locate_request`](Self::locate_request) does.
-    fn locate_request_typed(&self, seed: u64, plan: &RunPlan) -> Result<Vec<SourceFrame>, String> {
-        self.locate_request(seed, &plan.released())
-    }
-
-    /// Does what [`script`](Self::script) does.
-    fn script_typed(&self, seed: u64, plan: &RunPlan) -> Option<String> {
-        self.script(seed, &plan.released())
     }
 }

@@ -6,7 +6,6 @@
 //! fault's applies.
 
 use crate::context::{QueuedEvent, WorldContext};
-use crate::plan::RunFault;
 use crate::schedule::{Disk, Fault, Impairment, Network, Target};
 
 /// A fault that lasts.
@@ -91,7 +90,7 @@ impl FlappingLink {
 /// The faults of a run by their numbers, and those that are active in the order in which they began.
 #[derive(Default)]
 pub(crate) struct FaultTable {
-    faults: Vec<RunFault>,
+    faults: Vec<Fault>,
     active: Vec<Active>,
     /// The links of each fault that has begun or ended since the network was updated.
     link_changes: Vec<AffectedLinks>,
@@ -115,12 +114,12 @@ impl FaultTable {
     }
 
     /// Adds a fault that has not struck yet, and returns its number.
-    pub(crate) fn add(&mut self, fault: RunFault) -> u32 {
+    pub(crate) fn add(&mut self, fault: Fault) -> u32 {
         self.faults.push(fault);
         self.faults.len() as u32 - 1
     }
 
-    pub(crate) fn get(&self, number: u32) -> &RunFault {
+    pub(crate) fn get(&self, number: u32) -> &Fault {
         &self.faults[number as usize]
     }
 

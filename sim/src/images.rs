@@ -28,7 +28,6 @@ mod space;
 #[cfg(test)]
 mod tests;
 
-pub use crate::compat::names::images::*;
 pub use hash::{hash, hash_word};
 pub use medium::{CrashModel, Medium};
 pub use seen::VisitedImages;

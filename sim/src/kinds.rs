@@ -1,5 +1,6 @@
 //! Common properties of faults: the node they strike, the endpoints they name, how long they last.
 
+use crate::plan::ProgramFault;
 use crate::schedule::{Fault, Impairment, Target};
 
 /// The one node that a fault strikes, shared or mutable as the fault is.
@@ -23,7 +24,8 @@ macro_rules! struck {
             | Fault::Unreadable { target, .. }
             | Fault::Rot { target, .. }
             | Fault::LoseDevices { target, .. }
-            | Fault::Impair { target, .. } => Some(target),
+            | Fault::Impair { target, .. }
+            | Fault::Program { target, .. } => Some(target),
             Fault::Restart { .. }
             | Fault::Partition { .. }
             | Fault::Sever { .. }
@@ -31,6 +33,8 @@ macro_rules! struck {
             | Fault::Clog { .. }
             | Fault::Degrade { .. }
             | Fault::Starve { .. }
+            | Fault::Strike(_)
+            | Fault::Deviation { .. }
             | Fault::Heal => None,
         }
     };
@@ -68,6 +72,9 @@ macro_rules! lasting {
             | Fault::Misdirect { .. }
             | Fault::Rot { .. }
             | Fault::LoseDevices { .. }
+            | Fault::Strike(_)
+            | Fault::Deviation { .. }
+            | Fault::Program { .. }
             | Fault::Heal => None,
         }
     };
@@ -78,16 +85,20 @@ impl Fault {
     pub fn target(&self) -> Option<Target> {
         match self {
             Fault::Restart { node } => Some(Target::Node(*node)),
+            Fault::Strike(strike) => Some(Target::Node(strike.node)),
+            Fault::Deviation { deviation, traced_as } => {
+                Some(Target::Node(traced_as.unwrap_or(deviation.node())))
+            }
             other => struck!(other).copied(),
         }
     }
 
-    /// Mutable access to the target; `None` for a restart, which names its node in another field.
+    /// Mutable access to the target; `None` for a restart, a strike and a deviation, which name their nodes in other fields.
     pub fn target_mut(&mut self) -> Option<&mut Target> {
         struck!(self)
     }
 
-    /// Duration of the fault in nanoseconds, if it ends by itself.
+    /// Duration of a plain fault in nanoseconds, if it ends by itself.
     pub fn lasts(&self) -> Option<u64> {
         lasting!(self).copied()
     }
@@ -108,7 +119,7 @@ impl Fault {
     }
 
     /// Calls `visit` for each node and client that its fields name.
-    pub(crate) fn each_plain_endpoint(&mut self, visit: &mut dyn FnMut(&mut u8)) {
+    pub fn each_endpoint(&mut self, mut visit: impl FnMut(&mut u8)) {
         if let Fault::Impair {
             how: Impairment::CannotReceiveFrom(peer) | Impairment::CutOffFrom(peer), ..
         } = self
@@ -116,9 +127,17 @@ impl Fault {
             visit(peer);
         }
         if let Some(Target::Node(node)) = self.target_mut() {
-            return visit(node);
+            visit(node);
         }
         match self {
+            Fault::Strike(strike) => strike.each_endpoint(&mut visit),
+            Fault::Deviation { deviation, traced_as } => {
+                deviation.each_endpoint(&mut visit);
+                *traced_as = None;
+            }
+            Fault::Program { target: Target::Node(node), fault: ProgramFault::Preemption { switch, .. } } => {
+                switch.trigger.node = *node
+            }
             Fault::Restart { node } => visit(node),
             Fault::Sever { from, to, .. } | Fault::Flap { from, to, .. } | Fault::Clog { from, to, .. } => {
                 visit(from);
@@ -127,7 +146,7 @@ impl Fault {
             Fault::Degrade { from, to, .. } => from.iter_mut().chain(to).for_each(visit),
             Fault::Starve { to, .. } => to.iter_mut().for_each(visit),
             Fault::Partition { groups, .. } => groups.iter_mut().flatten().for_each(visit),
-            // All other faults strike the node in focus, or name no endpoint.
+            // The other faults name no endpoint beside their target.
             _ => {}
         }
     }

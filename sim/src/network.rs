@@ -17,9 +17,8 @@ use crate::context::{MessageInTransit, QueuedEvent, WorldContext};
 use crate::draw::{KeyedDraws, Purpose, SeedKeys};
 use crate::effects::Effect;
 use crate::faults::{AffectedLinks, FaultTable, FlappingLink};
-use crate::plan::RunSchedule;
 use crate::scene::{Scene, Violation};
-use crate::schedule::Network;
+use crate::schedule::{Network, Schedule};
 use crate::timers::NEVER;
 use crate::trace::{fate, stop};
 use crate::world::health::LinkHealth;
@@ -68,7 +67,7 @@ impl NetworkModel {
     }
 
     /// Connects the endpoints of a schedule.
-    pub(crate) fn configure(&mut self, schedule: &RunSchedule, keys: &SeedKeys) {
+    pub(crate) fn configure(&mut self, schedule: &Schedule, keys: &SeedKeys) {
         self.settings = schedule.network;
         self.frame_limit = if schedule.frame_limit == 0 { FRAME_LIMIT } else { schedule.frame_limit };
         self.node_count = usize::from(schedule.nodes);

@@ -10,8 +10,8 @@ pub(crate) use node::{CrashPosition, NextTurn, Node, PendingCrash};
 
 use crate::draw::{Purpose, SeedKeys};
 use crate::host::ClockCopy;
-use crate::plan::RunSchedule;
 use crate::scene::Scene;
+use crate::schedule::Schedule;
 use core::ops::{Index, IndexMut};
 use seedfast_boundary::{Instant, NodeId, Now};
 
@@ -31,7 +31,7 @@ impl NodeTable {
     }
 
     /// Creates the nodes of a schedule, on which no process runs yet.
-    pub(crate) fn configure(&mut self, schedule: &RunSchedule, keys: &SeedKeys) {
+    pub(crate) fn configure(&mut self, schedule: &Schedule, keys: &SeedKeys) {
         self.count = usize::from(schedule.nodes);
         self.nodes.resize_with(self.nodes.len().max(self.count), Node::default);
         for (n, node) in self.nodes[..self.count].iter_mut().enumerate() {

@@ -19,6 +19,7 @@ pub struct Broken {
 
 /// The result of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Outcome {
     /// The first violation; `None` if no invariant was violated.
     pub broken: Option<Broken>,

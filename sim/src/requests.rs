@@ -3,7 +3,7 @@
 //! A place is a TCP connection and offsets in its two streams, so that a kernel needs to know no protocol.
 
 use crate::failure::FailureIdentity;
-use crate::plan::{ProgramFault, RunPlan};
+use crate::plan::{Plan, ProgramFault};
 use crate::schedule::Nanos;
 use serde::{Deserialize, Serialize};
 
@@ -183,8 +183,8 @@ pub struct RequestDeviation {
 
 impl RequestDeviation {
     /// Returns the first one of a plan.
-    pub fn of_plan(plan: &RunPlan) -> Option<Self> {
-        plan.schedule().faults.iter().find_map(|timed| match timed.fault.program()? {
+    pub fn of_plan(plan: &Plan) -> Option<Self> {
+        plan.schedule.faults.iter().find_map(|timed| match timed.fault.program()? {
             ProgramFault::Request(deviation) => Some(deviation.clone()),
             _ => None,
         })

@@ -1,8 +1,8 @@
 //! What a campaign needs of a scenario: a plan for each seed, and a scene for each plan.
 
 use crate::known::KnownFailures;
-use crate::plan::RunPlan;
-use crate::scene::{Plan, Probe, Scene};
+use crate::plan::{Plan, PlanNumbers};
+use crate::scene::{Probe, Scene};
 use crate::scope::ExplorationScope;
 use std::collections::BTreeMap;
 
@@ -63,8 +63,8 @@ pub trait Scenario: Sync {
 
     /// Values of the workload's parameters in the simplest run, towards which shrinking moves them. A parameter that
     /// is not listed moves towards 0.
-    fn calm(&self) -> BTreeMap<String, u64> {
-        BTreeMap::new()
+    fn calm(&self) -> PlanNumbers {
+        PlanNumbers::new()
     }
 
     /// Returns the names of the nodes for the picture of a run. Nodes without one are shown by their numbers.
@@ -98,18 +98,6 @@ pub trait Scenario: Sync {
         _values: &BTreeMap<&str, &str>,
     ) -> Option<Result<Box<dyn Scenario>, String>> {
         None
-    }
-
-    /// Draws the plan in the form that the engine uses. Only the scenarios of Seedfast replace this.
-    #[doc(hidden)]
-    fn plan_typed(&self, seed: u64) -> RunPlan {
-        RunPlan::of_released(&self.plan(seed))
-    }
-
-    /// Creates the scene from that form.
-    #[doc(hidden)]
-    fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        self.scene(&plan.released(), seed)
     }
 }
 
@@ -159,7 +147,7 @@ impl Scenario for Box<dyn Scenario> {
         (**self).exploration_scope(seed)
     }
 
-    fn calm(&self) -> BTreeMap<String, u64> {
+    fn calm(&self) -> PlanNumbers {
         (**self).calm()
     }
 
@@ -177,13 +165,5 @@ impl Scenario for Box<dyn Scenario> {
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
         (**self).scene(plan, seed)
-    }
-
-    fn plan_typed(&self, seed: u64) -> RunPlan {
-        (**self).plan_typed(seed)
-    }
-
-    fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        (**self).scene_typed(plan, seed)
     }
 }

@@ -9,8 +9,7 @@ use crate::costs::NodeTraffic;
 use crate::evidence::Evidence;
 use crate::failure::FailureRecord;
 use crate::host::ProcessHost;
-use crate::plan::RunFault;
-use crate::schedule::Schedule;
+use crate::schedule::Fault;
 use crate::strike::PlannedStrike;
 use crate::strike::operator::OperatorWork;
 use crate::world::health::LinkHealth;
@@ -211,7 +210,7 @@ pub trait Scene {
     }
 
     /// Whether a fault that is due keeps within the scene's assumptions. Otherwise it has no effect, and is not traced.
-    fn tolerates(&mut self, _fault: &RunFault) -> bool {
+    fn tolerates(&mut self, _fault: &Fault) -> bool {
         true
     }
 
@@ -298,17 +297,6 @@ pub trait Scene {
 
     /// Makes the scene collect its protocol trace.
     fn collect_events(&mut self) {}
-}
-
-/// The plan that a seed is expanded to before anything runs: explicit, and possible to save and edit.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Plan {
-    /// Parameters of the scenario, such as the number of commands and keys, and the mix of operations.
-    #[serde(default)]
-    pub workload: BTreeMap<String, u64>,
-    /// The world and its faults.
-    pub schedule: Schedule,
 }
 
 /// A place in the code of a process that a campaign should reach.

@@ -12,6 +12,9 @@ pub use disk::{Atlas, Caches, Disk, Place};
 pub use impairment::Impairment;
 pub use rdma::Rdma;
 
+use crate::deviation::Deviation;
+use crate::plan::ProgramFault;
+use crate::strike::PlannedStrike;
 use serde::{Deserialize, Serialize};
 
 /// Nanoseconds of true (simulated) time.
@@ -165,7 +168,7 @@ pub struct Timed {
     /// True time at which the fault strikes.
     pub at: Nanos,
     /// The fault.
-    #[serde(flatten, with = "crate::compat::stored")]
+    #[serde(flatten)]
     pub fault: Fault,
 }
 
@@ -209,9 +212,11 @@ pub enum Loss {
     Power,
 }
 
-/// A fault.
+/// A fault. All variants but the last three are *plain*.
+// The derives cover the plain variants, and `plan/table.rs` implements the traits on top of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(remote = "Self", tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
 pub enum Fault {
     /// A node crashes and, if `restart_after` is set, restarts from what its devices kept.
     Crash {
@@ -436,8 +441,8 @@ pub enum Fault {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         lasts: Option<Nanos>,
     },
-    /// An operator sends a command to the node's process, if one runs. The response is discarded. A command that
-    /// begins with `world: ` is a [deviation](crate::deviation) or a [strike](crate::strike) instead.
+    /// An operator sends a command to the node's process, if one runs. The response is discarded. Traces reserve
+    /// the beginning `world: `, so a command with it is refused.
     Control {
         /// The node that receives the command.
         target: Target,
@@ -448,6 +453,25 @@ pub enum Fault {
     /// clocks run at true speed from their current reading. The schedule's `network` keeps its latencies, but no
     /// longer loses, duplicates or corrupts messages; its `disk` keeps its times and no longer fails. Damage stays.
     Heal,
+    /// A fault whose node or moment may be chosen during the run.
+    #[serde(skip)]
+    Strike(PlannedStrike),
+    /// A fault of exactly one message, timer or output. Create it with `deviation.into()`.
+    #[serde(skip)]
+    Deviation {
+        /// What happens.
+        deviation: Deviation,
+        /// The node under which the trace records it, if a stored plan names another than the usual one.
+        traced_as: Option<u8>,
+    },
+    /// A fault that the kernel of a program executes.
+    #[serde(skip)]
+    Program {
+        /// The node whose kernel executes it.
+        target: Target,
+        /// What happens.
+        fault: ProgramFault,
+    },
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! The scope of an exploration: a run without faults, and the [deviations](crate::deviation) from it that are tried.
 
 use crate::deviation::CrashSeverity;
-use crate::plan::RunPlan;
-use crate::scene::Plan;
+use crate::plan::Plan;
 use crate::schedule::{Disk, Fault, Nanos, Network, Timed};
 use core::ops::Range;
 use core::str::FromStr;
@@ -43,9 +42,8 @@ pub struct ExplorationScope {
 impl ExplorationScope {
     /// Creates the scope of all deviations before the heal. The plan keeps its workload, its latencies, its commands
     /// and its heal, and loses all other faults and every probability of one.
-    pub fn without_faults(plan: Plan) -> Self {
-        let mut plan = RunPlan::of_released(&plan);
-        let schedule = plan.schedule_mut();
+    pub fn without_faults(mut plan: Plan) -> Self {
+        let schedule = &mut plan.schedule;
         schedule.faults.retain(|timed| {
             timed.fault == Fault::Heal || timed.fault.is_command() || timed.fault.deviation().is_some()
         });
@@ -55,7 +53,7 @@ impl ExplorationScope {
         schedule.clocks.clear();
         let pause = schedule.network.latency_max.saturating_mul(LATENCIES).max(SHORTEST);
         let mut scope = ExplorationScope {
-            plan: plan.released(),
+            plan,
             kinds: DeviationKind::ALL.to_vec(),
             window: 0..0,
             ends_when_idle: false,

@@ -2,7 +2,7 @@
 
 use crate::__private::ProgramError;
 use crate::contacts::ServerContacts;
-use crate::plan::{PlanKey, RunPlan};
+use crate::plan::{Plan, PlanKey};
 use crate::requests::{Conversation, RequestPlace};
 use crate::schedule::Nanos;
 use core::fmt;
@@ -31,8 +31,8 @@ impl SuiteTest {
     }
 
     /// Returns the tests that a plan selects by name.
-    pub fn selected_by(plan: &RunPlan) -> Vec<Self> {
-        plan.numbers()
+    pub fn selected_by(plan: &Plan) -> Vec<Self> {
+        plan.workload
             .iter()
             .filter(|(_, value)| **value > 0)
             .filter_map(|(key, _)| key.test().cloned())

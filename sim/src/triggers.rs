@@ -11,8 +11,7 @@ mod effects;
 
 use crate::class::EventClass;
 use crate::draw::KeyedDraws;
-use crate::plan::RunSchedule;
-use crate::schedule::{Disk, Fault, Nanos, Network, Target};
+use crate::schedule::{Disk, Fault, Nanos, Network, Schedule, Target};
 use crate::strike::PlannedStrike;
 use crate::strike::triggers::{RelativeTime, TriggerAction, TriggerRule};
 use seedfast_boundary::{NodeId, PeerSet};
@@ -96,7 +95,7 @@ pub(crate) struct TriggerTable {
 
 impl TriggerTable {
     /// Takes the rules of a schedule.
-    pub(crate) fn configure(&mut self, schedule: &RunSchedule) {
+    pub(crate) fn configure(&mut self, schedule: &Schedule) {
         for timed in &schedule.faults {
             let Some(rule) = timed.fault.triggers() else { continue };
             let unseen = WatchedNode { is_exposed: !rule.steps.is_empty(), ..WatchedNode::default() };

@@ -6,11 +6,10 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::sync::OnceLock;
 
-pub use crate::compat::names::identity::*;
-
 /// Everything about a build that can change a trace. Values that could not be determined are `unknown`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct BuildIdentity {
     /// The program's name: `seedfast`, or that of a user's program with other scenarios.
     pub program: String,

@@ -7,8 +7,6 @@ use seedfast_harness::__private::SEED_CYCLE;
 use std::fmt;
 use std::str::FromStr;
 
-pub use crate::compat::names::seeds::*;
-
 /// The value of `--seeds`: `20000` counts from the build's base, `100..200` is exactly those seeds (the end excluded).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Seeds {

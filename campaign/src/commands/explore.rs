@@ -10,7 +10,6 @@ use crate::explore::options::ExploreArgs;
 use crate::explore::space::ScheduleSpace;
 use crate::store::regression_directories::RegressionDirectories;
 use crate::store::scenarios;
-use seedfast_sim::__private::RunPlan;
 use seedfast_sim::Scenario;
 use std::sync::Arc;
 use std::time::Instant;
@@ -36,13 +35,7 @@ pub(crate) fn explore(
     let began = Instant::now();
     let is_of_requests = bounds.is_of_requests();
     let (space, census): (Arc<dyn NumberedSchedules>, _) = match is_of_requests {
-        true => super::survey::survey_requests(
-            scenario,
-            RunPlan::of_released(&scope.plan),
-            bounds,
-            options,
-            console,
-        )?,
+        true => super::survey::survey_requests(scenario, scope.plan.clone(), bounds, options, console)?,
         false => {
             let space = Arc::new(ScheduleSpace::new(scenario, scope, bounds));
             let census = census::count(&space, &options.campaign, console)?;

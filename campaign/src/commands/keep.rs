@@ -31,7 +31,7 @@ pub(crate) fn keep(
         let scenario = scenarios::of_bundle(scenarios, &bundle)
             .or_else(|_| scenarios::find(scenarios, &bundle.scenario))?;
         let directory = own.map_or_else(|| regression::directory_of(scenario.name()), Path::to_owned);
-        let case = Trial { seed: bundle.seed, plan: bundle.run_plan() };
+        let case = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
         let mut regression = Regression::new(scenario, kind.name.clone(), case);
         let mut account = String::new();
         if let Some(relatives) = bundle.relatives(scenario) {

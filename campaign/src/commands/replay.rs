@@ -2,7 +2,6 @@
 
 use crate::base::status::StatusEntry;
 use crate::base::{files, interrupt};
-use seedfast_sim::__private::RunPlan;
 
 use crate::base::hint::ReplayHint;
 use crate::base::identity::BuildIdentity;
@@ -27,7 +26,7 @@ use crate::store::target::{ReplayTarget, find, recorded, warn};
 use seedfast_harness::checkers::json_lines_to_edn;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::{EventKind, NoTrace};
-use seedfast_sim::{Broken, Scenario, Violation, World};
+use seedfast_sim::{Broken, Plan, Scenario, Violation, World};
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -275,7 +274,7 @@ fn print_events(
         Descriptions::of(case.scenario, case.seed, &case.plan).with_writes(replayed.writes.clone())
     });
     let labels = run
-        .map(|(case, _)| explain::faults::labels(case.scenario, case.plan.schedule(), trace))
+        .map(|(case, _)| explain::faults::labels(case.scenario, &case.plan.schedule, trace))
         .unwrap_or_default();
     // Seeds differ in their nodes, so this is no error.
     for Lane(who) in &options.node {
@@ -297,7 +296,7 @@ fn print_events(
 }
 
 /// Runs a plan in a new world, and again in one that has run other seeds of the scenario.
-fn check(scenario: &'static dyn Scenario, seed: u64, plan: &RunPlan) -> Result<Option<Mismatch>, UserError> {
+fn check(scenario: &'static dyn Scenario, seed: u64, plan: &Plan) -> Result<Option<Mismatch>, UserError> {
     let _step = StatusEntry::step(format!(
         "checking determinism: seed {seed}, {WARM} other seeds, and seed {seed} again"
     ));
@@ -416,7 +415,7 @@ fn redacted(case: &ReplayTarget, replayed: &Replayed) -> Result<Bundle, UserErro
         ..bundle.clone()
     };
     match case.bundle.as_ref().filter(|bundle| !bundle.is_edited()) {
-        Some(bundle) => of_run(bundle).in_current_format(),
+        Some(bundle) => Ok(of_run(bundle)),
         None => Bundle::of(case.scenario, case.seed, case.plan.clone(), &replayed.outcome)
             .map(|bundle| of_run(&bundle)),
     }

@@ -307,7 +307,7 @@ fn cover(
             space.shown_trial(&mut World::new(), number)
         });
         if let Ok(Some(Ok(trial))) = trial
-            && let Ok(mut bundle) = Bundle::of_plan(scenario, trial.seed, &trial.plan, None)
+            && let Ok(mut bundle) = Bundle::new(scenario, trial.seed, trial.plan.clone(), None)
         {
             bundle.explored = Some(number);
             bundles.put(&bundle.with_inputs(setting.campaign.scenarios[0]));

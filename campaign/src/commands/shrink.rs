@@ -88,7 +88,7 @@ pub(crate) fn shrink(
     shrunk.write(&path)?;
     let others = shrunk.save_others(scenario, path.parent().unwrap_or(&path), options.watchdog)?;
     let executor = scenario.executor().filter(|_| options.script);
-    let script = executor.and_then(|executor| executor.script_typed(shrunk.case.seed, &shrunk.case.plan));
+    let script = executor.and_then(|executor| executor.script(shrunk.case.seed, &shrunk.case.plan));
     if options.json {
         let mut json = shrunk.json(&path)?;
         json["other_kinds"] = serde_json::json!(others);

@@ -17,7 +17,6 @@ use crate::engine::campaign::{Campaign, CampaignState, Stuck, Sums};
 use crate::engine::refusal::Refusals;
 use crate::engine::regressions::TriedRegression;
 use crate::explore::census::Census;
-use crate::store::bundle;
 use crate::store::inputs::{self, FileHashes, ScenarioInputs};
 use seedfast_sim::__private::{costs_of, sizes_of};
 use seedfast_sim::Scenario;
@@ -49,7 +48,9 @@ const FORMAT_WITH_BEHAVIOURS: &str = "seedfast campaign, format 6";
 /// The format that adds costs and sizes, and whose failures have bundles of format 7.
 const FORMAT_WITH_COSTS: &str = "seedfast campaign, format 7";
 /// The format whose failures have bundles of format 8.
-const NEWEST_FORMAT: &str = "seedfast campaign, format 8";
+const FORMAT_WITH_UPGRADES: &str = "seedfast campaign, format 8";
+/// The format whose failures have their plans as bundles write them.
+const NEWEST_FORMAT: &str = "seedfast campaign, format 9";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -149,32 +150,24 @@ impl SavedCampaign {
 
     /// Chooses the oldest format that can express the contents.
     fn set_format(&mut self) {
-        let failures = self
-            .sums
-            .signatures
-            .values()
-            .flat_map(|signature| signature.examples.iter().chain([&signature.quickest]));
-        let bundle_format = failures.clone().map(|failure| failure.bundle.format).max();
-        let has_kinds = bundle_format == Some(6)
-            || self.sums.tallies.iter().any(|tally| !tally.known.is_empty() || tally.unlisted > 0)
+        let has_kinds = self.sums.tallies.iter().any(|tally| !tally.known.is_empty() || tally.unlisted > 0)
             || self.explored.as_ref().is_some_and(|census| census.requests.is_some())
             || !self.regressions.is_empty();
-        let of_failures = Vec::from_iter(failures.filter_map(|failure| failure.bundle.inputs.as_ref()));
         let has_evidence = self.sums.tallies.iter().any(|tally| !tally.evidence.is_empty());
         let mut evidence = self.sums.tallies.iter().map(|tally| &tally.evidence);
         let has_costs =
             evidence.any(|evidence| costs_of(evidence).is_some() || !sizes_of(evidence).is_empty());
-        let format = if bundle_format == Some(bundle::FORMAT) {
+        let format = if !self.sums.signatures.is_empty() {
             NEWEST_FORMAT
-        } else if has_costs || bundle_format == Some(bundle::FORMAT_WITH_TYPED_PLAN) {
+        } else if has_costs {
             FORMAT_WITH_COSTS
         } else if !self.behaviours.is_empty() {
             FORMAT_WITH_BEHAVIOURS
         } else if has_kinds {
             FORMAT_WITH_KINDS
-        } else if has_evidence || of_failures.iter().any(|inputs| inputs.machine.is_some()) {
+        } else if has_evidence {
             FORMAT_WITH_EVIDENCE
-        } else if !self.inputs.is_empty() || !of_failures.is_empty() || self.explored.is_some() {
+        } else if !self.inputs.is_empty() || self.explored.is_some() {
             FORMAT_WITH_INPUTS
         } else if !self.refusals.is_empty() {
             FORMAT_WITH_REFUSALS
@@ -225,13 +218,14 @@ impl SavedCampaign {
             FORMAT_WITH_KINDS,
             FORMAT_WITH_BEHAVIOURS,
             FORMAT_WITH_COSTS,
+            FORMAT_WITH_UPGRADES,
             NEWEST_FORMAT,
         ]
         .contains(&head.format.as_str())
         {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 8; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 9; use the build that wrote it"
             )));
         }
         let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;

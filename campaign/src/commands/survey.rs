@@ -12,8 +12,8 @@ use crate::explore::options::{ExplorationBounds, ExploreArgs};
 use crate::explore::requests::tally::{RequestCensus, test_name};
 use crate::explore::requests::{RequestSurvey, TOO_LONG, require_request_support};
 use crate::run::threads::WorkerThreads;
-use seedfast_sim::__private::{RunPlan, SuiteTest};
-use seedfast_sim::Scenario;
+use seedfast_sim::__private::SuiteTest;
+use seedfast_sim::{Plan, Scenario};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
@@ -48,7 +48,7 @@ fn selected_tests(survey: &RequestSurvey, options: &ExploreArgs) -> Result<Vec<S
 /// Runs the tests without faults, and numbers the faults at their requests.
 pub(super) fn survey_requests(
     scenario: &'static dyn Scenario,
-    plan: RunPlan,
+    plan: Plan,
     bounds: ExplorationBounds,
     options: &ExploreArgs,
     console: &mut Console<'_>,

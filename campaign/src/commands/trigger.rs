@@ -7,8 +7,8 @@ use crate::base::watchdog::guarded;
 use crate::run::execute;
 use crate::run::trial::Trial;
 use crate::shrink::drawn::listed;
-use seedfast_sim::__private::{ProgramFault, SwitchPlace, SwitchPlacePart, TimedFault};
-use seedfast_sim::Scenario;
+use seedfast_sim::__private::{ProgramFault, SwitchPlace, SwitchPlacePart};
+use seedfast_sim::{Scenario, Timed};
 use std::time::Duration;
 
 /// Number of seeds in whose switches a place is searched, after those of the bundle.
@@ -18,7 +18,7 @@ const SEEDS: u64 = 32;
 const PRIMITIVES: [&str; 9] =
     ["sync.", "sync::", "atomic", "mutex", "rwlock", "_lock", "lock_guard", "runtime.chan", "runtime.select"];
 
-fn place(switch: &TimedFault) -> Option<String> {
+fn place(switch: &Timed) -> Option<String> {
     let ProgramFault::Preemption { remark, .. } = switch.fault.program()? else { return None };
     Some(SwitchPlace::of_remark(remark)?.0.to_owned())
 }
@@ -54,7 +54,7 @@ pub(super) fn lost_place(
 }
 
 fn search(scenario: &dyn Scenario, case: &Trial) -> Result<Option<String>, UserError> {
-    let switches = || case.plan.schedule().faults.iter().filter(|timed| place(timed).is_some());
+    let switches = || case.plan.schedule.faults.iter().filter(|timed| place(timed).is_some());
     let mut missing = Vec::from_iter(switches().filter_map(place));
     let mut trial = case.clone();
     for seed in 0..=SEEDS {
@@ -63,12 +63,12 @@ fn search(scenario: &dyn Scenario, case: &Trial) -> Result<Option<String>, UserE
         }
         // A run that fails to list its switches is no evidence for any of them.
         if let Ok(Some(found)) = listed(scenario, &trial) {
-            let places = Vec::from_iter(found.plan.schedule().faults.iter().filter_map(place));
+            let places = Vec::from_iter(found.plan.schedule.faults.iter().filter_map(place));
             missing.retain(|place| !places.iter().any(|found| replaces(found, place)));
         }
         trial = Trial { seed, plan: execute::plan(scenario, seed)? };
         // Only a plan that lists switches has the places of all looked up.
-        trial.plan.schedule_mut().faults.extend(switches().cloned());
+        trial.plan.schedule.faults.extend(switches().cloned());
     }
     Ok(missing.first().cloned())
 }

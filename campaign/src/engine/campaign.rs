@@ -32,7 +32,6 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 pub use crate::base::progress::CampaignProgress;
-pub use crate::compat::names::campaign::*;
 pub use crate::run::pool::processors;
 
 /// The settings of a campaign.

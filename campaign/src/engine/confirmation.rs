@@ -10,10 +10,9 @@ use crate::run::events::{self, Descriptions};
 use crate::run::executor;
 use crate::run::rerun::{self, Mismatch, Reference, Subject};
 use crate::store::bundle::Bundle;
-use seedfast_sim::__private::{DiagnosedRun, PlanRun};
-use seedfast_sim::explanation::Explanation;
+use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::Memory;
-use seedfast_sim::{Outcome, World};
+use seedfast_sim::{Outcome, RunRequest, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -86,10 +85,10 @@ impl FailureShortlist {
 /// Runs a diagnostic replay on this thread, if the scenario has programs.
 fn diagnose(subject: Subject<'_>, watchdog: Duration) -> Option<ExplainedRun> {
     let programs = subject.scenario.executor()?;
-    let request = DiagnosedRun::of(PlanRun::whole(subject.seed, subject.plan));
+    let request = ExplanationRequest::of(RunRequest::whole(subject.seed, subject.plan));
     let deadline = Instant::now().checked_add(stretched(watchdog.saturating_mul(DIAGNOSIS_SLOWDOWN)));
     let mut trace = Memory::default();
-    Some(match executor::before(deadline, || programs.explain_typed(request, &mut trace)) {
+    Some(match executor::before(deadline, || programs.explain(request, &mut trace)) {
         Some(Ok(explanation)) => Ok((Some(explanation?), trace.0)),
         Some(Err(why)) => Err(UserError::new(format!("the diagnostic replay failed: {why}"))),
         None => Err(UserError::new("the diagnostic replay took longer than the watchdog allows")),
@@ -120,7 +119,7 @@ impl FirstRun {
         first_trace: Option<&[u8]>,
         explanation: Option<Duration>,
     ) -> Result<(), UserError> {
-        let subject = Subject { scenario: self.item.scenario, seed: bundle.seed, plan: &bundle.run_plan() };
+        let subject = Subject { scenario: self.item.scenario, seed: bundle.seed, plan: &bundle.plan };
         let hash = self.outcome.trace_hash;
         self.explained = explanation.and_then(|watchdog| diagnose(subject, watchdog)).map(Arc::new);
         if let Some(Ok((Some(explanation), trace))) = self.explained.clone().as_deref()

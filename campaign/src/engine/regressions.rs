@@ -436,7 +436,7 @@ mod tests {
 
     /// Returns a failure of the toy whose second run was one of `second`.
     fn confirmed_by(second: &'static dyn Scenario) -> RegressionFailure {
-        let trial = Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan_typed(26) };
+        let trial = Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan(26) };
         let subject = Subject { scenario: &TOY_DOUBLE_VOTE, seed: trial.seed, plan: &trial.plan };
         let (outcome, _) = subject.record(&mut World::new()).unwrap();
         let campaign = Campaign {

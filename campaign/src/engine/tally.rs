@@ -139,10 +139,11 @@ mod tests {
 
     #[test]
     fn tallies_add_up_in_any_order() {
-        let outcome = |crashes| Outcome {
-            events: 3,
-            effects: BTreeMap::from([("crash", crashes)]),
-            ..Outcome::default()
+        let outcome = |crashes| {
+            let mut outcome = Outcome::default();
+            outcome.events = 3;
+            outcome.effects = BTreeMap::from([("crash", crashes)]);
+            outcome
         };
         let (mut all, mut parts) = (Tally::default(), Tally::default());
         for crashes in [0, 2, 5] {

@@ -44,6 +44,7 @@ pub struct FailedSeed {
     /// Number of events after which it broke.
     pub event: u64,
     /// The bundle that is saved.
+    #[serde(deserialize_with = "crate::store::bundle::legacy::read_saved")]
     pub bundle: Bundle,
     /// The last events before it broke, as lines.
     #[serde(serialize_with = "crate::base::secrets::serialize_events")]

@@ -183,7 +183,7 @@ mod tests {
     fn every_cut_is_consistent_and_each_receipt_was_in_flight() {
         let toy = &seedfast_scenarios::toy::TOY;
         for seed in 0..10 {
-            let subject = crate::run::rerun::Subject { scenario: toy, seed, plan: &toy.plan_typed(seed) };
+            let subject = crate::run::rerun::Subject { scenario: toy, seed, plan: &toy.plan(seed) };
             let (_, trace) = subject.record(&mut World::new()).expect("the plan is valid");
             let mut cut = ConsistentCut::default();
             for event in events::read(&trace) {

@@ -8,10 +8,10 @@ use crate::run::rerun::Subject;
 use crate::run::{events, execute};
 use crate::store::target::ReplayTarget;
 use seedfast_boundary::Instant;
-use seedfast_sim::__private::{DiagnosedRun, PlanRun, begin_run};
-use seedfast_sim::explanation::{StopPoint, debugger_stop};
+use seedfast_sim::__private::begin_run;
+use seedfast_sim::explanation::{ExplanationRequest, StopPoint, debugger_stop};
 use seedfast_sim::trace::{Actor, EventKind};
-use seedfast_sim::{NoTrace, World};
+use seedfast_sim::{NoTrace, RunRequest, World};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::hash::{BuildHasher, RandomState};
@@ -139,7 +139,7 @@ fn restart_under_gdb() -> std::io::Result<ExitStatus> {
 
 /// Runs the diagnostic replay with its stop. Returns false if the scenario has no programs.
 fn replay_programs(case: &ReplayTarget, stop: StopPoint) -> Result<bool, UserError> {
-    let mut request = DiagnosedRun::of(PlanRun::whole(case.seed, &case.plan));
+    let mut request = ExplanationRequest::of(RunRequest::whole(case.seed, &case.plan));
     request.stop = Some(stop);
     Ok(super::explain(case.scenario, request, &mut NoTrace)?.is_some())
 }

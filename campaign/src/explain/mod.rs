@@ -25,10 +25,9 @@ use crate::base::user_error::UserError;
 use crate::base::watchdog::{DIAGNOSIS_SLOWDOWN, guarded};
 use crate::run::execute::execute;
 use crate::run::trial::Trial;
-use seedfast_sim::__private::{DiagnosedRun, PlanRun};
-use seedfast_sim::explanation::Explanation;
+use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::Memory;
-use seedfast_sim::{Nanos, Scenario, TraceSink, World};
+use seedfast_sim::{Nanos, RunRequest, Scenario, TraceSink, World};
 use std::time::Duration;
 
 /// Maximum number of lines for the causes that were recognised.
@@ -56,10 +55,10 @@ impl WindowLine {
 /// Runs the diagnostic replay. Returns `None` for a scenario whose trace contains all that there is to report.
 pub(crate) fn explain(
     scenario: &dyn Scenario,
-    request: DiagnosedRun<'_>,
+    request: ExplanationRequest<'_>,
     trace: &mut dyn TraceSink,
 ) -> Result<Option<Explanation>, UserError> {
-    let explained = scenario.executor().map_or(Ok(None), |executor| executor.explain_typed(request, trace));
+    let explained = scenario.executor().map_or(Ok(None), |executor| executor.explain(request, trace));
     explained.map_err(|why| UserError::new(format!("the diagnostic replay failed: {why}")))
 }
 
@@ -72,7 +71,8 @@ pub(crate) fn of_case(
     let Trial { seed, plan } = case.clone();
     let work = move || {
         let mut trace = Memory::default();
-        let explanation = explain(scenario, DiagnosedRun::of(PlanRun::whole(seed, &plan)), &mut trace)?;
+        let explanation =
+            explain(scenario, ExplanationRequest::of(RunRequest::whole(seed, &plan)), &mut trace)?;
         if trace.0.is_empty() {
             execute(&mut World::new(), scenario, seed, &plan, &mut trace)?;
         }

@@ -8,9 +8,8 @@ use crate::base::watchdog::guarded;
 use crate::options::ReplayArgs;
 use crate::store::target::ReplayTarget;
 use seedfast_boundary::Instant;
-use seedfast_sim::__private::{DiagnosedRun, PlanRun};
-use seedfast_sim::explanation::{CopiedFiles, FileCopyRequest};
-use seedfast_sim::{NoTrace, Outcome};
+use seedfast_sim::explanation::{CopiedFiles, ExplanationRequest, FileCopyRequest};
+use seedfast_sim::{NoTrace, Outcome, RunRequest};
 use std::path::Path;
 use std::{fs, io};
 
@@ -107,7 +106,7 @@ impl<'a> PlannedCopy<'a> {
         let plan = case.plan.clone();
         let until = options.until_time()?.map(|until| Instant::from_nanos(until.as_nanos() as u64));
         let replayed = guarded(options.watchdog.saturating_mul(DIAGNOSIS_SLOWDOWN), move || {
-            let mut request = DiagnosedRun::of(PlanRun { until, ..PlanRun::whole(seed, &plan) });
+            let mut request = ExplanationRequest::of(RunRequest { until, ..RunRequest::whole(seed, &plan) });
             request.files = Some(&files);
             explain(scenario, request, &mut NoTrace)
         })?;

@@ -10,8 +10,8 @@ use crate::run::events::{Descriptions, Lane};
 use crate::run::replayed::Replayed;
 use crate::store::target::ReplayTarget;
 use seedfast_boundary::Instant;
-use seedfast_sim::__private::{DiagnosedRun, PlanRun};
-use seedfast_sim::explanation::{ActionKind, Explanation, ProgramAction};
+use seedfast_sim::RunRequest;
+use seedfast_sim::explanation::{ActionKind, Explanation, ExplanationRequest, ProgramAction};
 use seedfast_sim::trace::{Actor, Memory, NoTrace, TraceSink};
 use std::borrow::Cow;
 
@@ -30,7 +30,7 @@ fn diagnose<'a>(
     let until = options.until_time()?.map(|until| Instant::from_nanos(until.as_nanos() as u64));
     let diagnosed = guarded(options.watchdog.saturating_mul(DIAGNOSIS_SLOWDOWN), move || {
         let mut trace = Memory::default();
-        let mut request = DiagnosedRun::of(PlanRun { until, ..PlanRun::whole(seed, &plan) });
+        let mut request = ExplanationRequest::of(RunRequest { until, ..RunRequest::whole(seed, &plan) });
         request.environment = &variables;
         // Without variables, the trace is the one of the first run.
         let sink: &mut dyn TraceSink = if variables.is_empty() { &mut NoTrace } else { &mut trace };
@@ -46,7 +46,7 @@ fn diagnose<'a>(
     };
     let trace = if trace.is_empty() { Cow::from(&replayed.trace) } else { Cow::from(trace) };
     if let Some(explanation) = &mut explanation {
-        let schedule = case.plan.schedule();
+        let schedule = &case.plan.schedule;
         faults::reword(
             explanation,
             &faults::injected(schedule, &trace, &FaultWording::new(scenario, schedule)),

@@ -7,7 +7,6 @@ use crate::base::{panics, seeds};
 use crate::options::commands::CampaignOptions;
 use crate::options::words::FromWords;
 use crate::options::{moment, nanoseconds, number};
-use seedfast_sim::__private::{RunFault, RunPlan};
 use seedfast_sim::scope::{DeviationKind, ExplorationScope};
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{Fault, Nanos, Scenario};
@@ -202,11 +201,11 @@ impl ExplorationBounds {
     }
 
     fn check(&self, scope: &ExplorationScope) -> Result<(), String> {
-        let schedule = RunPlan::of_released(&scope.plan).into_schedule();
+        let schedule = &scope.plan.schedule;
         schedule.check()?;
         let mut faults = schedule.faults.iter().map(|timed| &timed.fault);
         let is_drawn =
-            |fault: &RunFault| fault.triggers().is_some() || (fault.plain().is_some() && !fault.is_command());
+            |fault: &Fault| fault.triggers().is_some() || (fault.is_plain() && !fault.is_command());
         if let Some(fault) = faults.find(|fault| **fault != Fault::Heal && is_drawn(fault)) {
             return Err(format!(
                 "the plan of its scope has the fault `{fault}`; leave only commands and the heal"

@@ -7,12 +7,12 @@ use super::arrivals::ArrivalCounter;
 use super::options::ExplorationBounds;
 use super::volatile::VolatileState;
 use seedfast_boundary::{Instant, ObservationKind};
-use seedfast_sim::__private::{BTreeMap, BTreeSet, ProgramFault, TimedFault, offered_crash};
-use seedfast_sim::Nanos;
+use seedfast_sim::__private::{BTreeMap, BTreeSet, ProgramFault, offered_crash};
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
+use seedfast_sim::{Nanos, Timed};
 
 /// A place in a run. It is the same in all runs that are equal up to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +35,7 @@ enum EventPhase {
 #[derive(Clone, Debug)]
 pub(super) enum DeviationCause {
     World(Deviation),
-    Offered(TimedFault),
+    Offered(Timed),
 }
 
 /// One way in which a run can deviate.
@@ -50,9 +50,9 @@ pub(super) struct DeviationPoint {
 }
 
 impl DeviationPoint {
-    pub(super) fn fault(&self) -> TimedFault {
+    pub(super) fn fault(&self) -> Timed {
         match self.cause.clone() {
-            DeviationCause::World(deviation) => TimedFault::new(self.at, deviation),
+            DeviationCause::World(deviation) => Timed::new(self.at, deviation),
             DeviationCause::Offered(crash) => crash,
         }
     }

@@ -8,13 +8,12 @@ use super::NumberedSchedules;
 use super::options::ExplorationBounds;
 use super::points::{self, DeviationCause, DeviationPoint};
 use crate::base::user_error::UserError;
-use crate::compat::plans::request_for_offers;
 use crate::run::rerun::Subject;
 use crate::run::trial::Trial;
-use seedfast_sim::__private::{BTreeMap, RunPlan, TimedFault};
+use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::scope::{DeviationKind, ExplorationScope};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Scenario, World};
+use seedfast_sim::{Plan, Scenario, Timed, World};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of expansions that are kept. Workers take schedules in order, so they need only the latest ones.
@@ -35,8 +34,8 @@ pub(crate) struct ScheduleSpace {
     pub(super) scenario: &'static dyn Scenario,
     pub(super) bounds: ExplorationBounds,
     /// The run from which all others deviate.
-    undisturbed: RunPlan,
-    request_for_offers: Option<TimedFault>,
+    undisturbed: Plan,
+    request_for_offers: Option<Timed>,
     tree: Mutex<ScheduleTree>,
 }
 
@@ -57,8 +56,8 @@ impl ScheduleSpace {
         ScheduleSpace {
             scenario,
             bounds,
-            undisturbed: RunPlan::of_released(&scope.plan),
-            request_for_offers: request_for_offers(&scope),
+            undisturbed: scope.plan.clone(),
+            request_for_offers: scope.request_for_offers.clone(),
             tree,
         }
     }
@@ -79,14 +78,14 @@ impl ScheduleSpace {
     pub(super) fn expand(&self, world: &mut World, number: u64) -> Result<Expansion, UserError> {
         let deviations = self.deviations(world, number)?;
         let mut plan = self.plan(&deviations);
-        plan.schedule_mut().faults.extend(self.request_for_offers.clone());
+        plan.schedule.faults.extend(self.request_for_offers.clone());
         let (outcome, trace) =
             Subject { scenario: self.scenario, seed: self.bounds.seed, plan: &plan }.record(world)?;
         if outcome.broken.is_some() {
             return Ok(Expansion { deviations, children: Vec::new(), skipped: 0, is_broken: true });
         }
         let after = deviations.last().map(|last| last.position);
-        let mut children = points::find(&trace, plan.schedule().nodes, &self.bounds, after);
+        let mut children = points::find(&trace, plan.schedule.nodes, &self.bounds, after);
         let skipped =
             children.extract_if(.., |child| child.is_equivalent && self.bounds.skips_equivalent).count();
         Ok(Expansion { deviations, children, skipped: skipped as u64, is_broken: false })
@@ -134,13 +133,13 @@ impl ScheduleSpace {
         Ok(expansion)
     }
 
-    fn plan(&self, deviations: &[DeviationPoint]) -> RunPlan {
+    fn plan(&self, deviations: &[DeviationPoint]) -> Plan {
         let (mut of_world, offered): (Vec<_>, Vec<_>) =
             deviations.iter().partition(|point| matches!(point.cause, DeviationCause::World(_)));
         // Early timers and commands cause turns. Deviations of the same instant count those, so they strike first.
         of_world.shared_sort_by_key(|point| point.kind == DeviationKind::Timer);
         let mut plan = self.undisturbed.clone();
-        let faults = &mut plan.schedule_mut().faults;
+        let faults = &mut plan.schedule.faults;
         faults.splice(0..0, of_world.into_iter().map(DeviationPoint::fault));
         faults.shared_sort_by_key(|timed| timed.at);
         // The world never sees these. As the last faults, they do not change the numbers of the others in the trace.

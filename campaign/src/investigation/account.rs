@@ -1,7 +1,6 @@
 //! The middle of a failure's report: the faults that struck, and the story of the run.
 
 use crate::base::text::{clipped, count, folded, with_short_sets, wrapped};
-use crate::compat::plans::calm_numbers;
 use crate::explain::faults::{self, FailureClue, FaultCourse, FaultWording, InjectedFault};
 use crate::explain::{self, FailureStory, HEADING_LINES, at_most, seconds, section};
 use crate::run::events;
@@ -65,7 +64,7 @@ pub(crate) struct RunAccount<'a> {
 impl RunAccount<'_> {
     /// Formats the account in at most `most` lines, which only the timeline of a protocol may exceed.
     pub(crate) fn lines(mut self, most: usize) -> Vec<String> {
-        let schedule = self.trial.plan.schedule();
+        let schedule = &self.trial.plan.schedule;
         let names = FaultWording::new(self.scenario, schedule);
         let is_protocol = self.scenario.executor().is_none();
         let drawing = is_protocol.then(|| {
@@ -150,7 +149,7 @@ impl RunAccount<'_> {
         end: Nanos,
         violation: Vec<String>,
     ) -> Vec<String> {
-        let schedule = self.trial.plan.schedule();
+        let schedule = &self.trial.plan.schedule;
         let placed = schedule.faults.iter().filter(|timed| faults::is_placed(self.scenario, timed));
         // A fault at a request is among those that struck, if the run has reached it.
         let placed = placed.filter(|timed| !matches!(timed.fault.program(), Some(ProgramFault::Request(_))));
@@ -217,7 +216,7 @@ impl RunAccount<'_> {
             None => {
                 // A protocol's scene names the nodes only in its sentence.
                 let is_named = |node: &u8| names_node(what, names.of(*node));
-                let nodes = (0..self.trial.plan.schedule().nodes).filter(is_named).collect();
+                let nodes = (0..self.trial.plan.schedule.nodes).filter(is_named).collect();
                 vec![FailureClue { nodes, during, is_troubled: false, weight: 1.0 }]
             }
         };
@@ -243,12 +242,12 @@ impl RunAccount<'_> {
         if has_crashes && plan.get(&PlanKey::UnsyncedBoot) == Some(1) {
             rows.push(format!("first boot  {UNSYNCED_BOOT_NOTE}"));
         }
-        if struck.iter().any(|fault| fault.long_outage(plan.schedule()).is_some()) {
+        if struck.iter().any(|fault| fault.long_outage(&plan.schedule).is_some()) {
             rows.push(
                 "outage      if the programs need not survive one this long, set `longest_outage`".to_owned(),
             );
         }
-        let mut acting = faults::wrong_clocks(plan.schedule(), struck, names);
+        let mut acting = faults::wrong_clocks(&plan.schedule, struck, names);
         let lasting = struck.iter().filter(|fault| fault.acts_at(end));
         acting.extend(lasting.map(|fault| clipped(&fault.sentence, WIDTH)));
         for (line, label) in wrapped(&acting, CONDITION_LINES).iter().zip(["ongoing", ""]) {
@@ -276,7 +275,7 @@ impl RunAccount<'_> {
 
     /// Describes the numbers of the workload that are faults, and those that the shrinker found necessary.
     fn workload(&self) -> Vec<String> {
-        let calm = calm_numbers(self.scenario);
+        let calm = self.scenario.calm();
         let is_needed = self.shrunk.is_some_and(|shrunk| shrunk.is_whole);
         let numbers = self.trial.plan.numbers_by_name().into_iter();
         let unusual = numbers.filter(|(name, value)| **value != calm.get(*name).copied().unwrap_or_default());

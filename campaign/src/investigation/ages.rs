@@ -1,27 +1,27 @@
 //! What makes the cluster of a plan an aged one, in words: its ids, its devices and its uptimes.
 
 use seedfast_boundary::PeerSet;
-use seedfast_sim::__private::{PlanKey, RunPlan};
-use seedfast_sim::Nanos;
+use seedfast_sim::__private::PlanKey;
+use seedfast_sim::{Nanos, Plan};
 
 const DAY: Nanos = 24 * 3600 * 1_000_000_000;
 
 /// Returns one clause for each of its ages.
-pub(super) fn describe(plan: &RunPlan) -> Vec<String> {
+pub(super) fn describe(plan: &Plan) -> Vec<String> {
     let mut clauses = Vec::new();
     let vacant = plan.vacant_ids();
     if !vacant.is_empty() {
         let founders = PeerSet::first(plan.get(&PlanKey::Founders).unwrap_or_default() as usize);
-        let spares = PeerSet::first(plan.schedule().nodes.into()).and_not(founders.or(vacant));
+        let spares = PeerSet::first(plan.schedule.nodes.into()).and_not(founders.or(vacant));
         let names: Vec<String> = spares.iter().map(|spare| spare.to_string()).collect();
         clauses.push(format!("ids are sparse (spares: {})", names.join(", ")));
     }
-    for (key, factor) in plan.numbers() {
+    for (key, factor) in &plan.workload {
         if let (PlanKey::DeviceFactor(node), 2..) = (key, factor) {
             clauses.push(format!("the device of n{node} is {factor} times as large"));
         }
     }
-    for (node, clock) in plan.schedule().clocks.iter().enumerate() {
+    for (node, clock) in plan.schedule.clocks.iter().enumerate() {
         let tenths = clock.monotonic_offset / (DAY / 10);
         if tenths >= 10 {
             clauses.push(format!("n{node} has been up for {}.{} days", tenths / 10, tenths % 10));

@@ -124,7 +124,7 @@ struct Investigator<'a> {
 
 impl Investigator<'_> {
     fn original(&self) -> Trial {
-        Trial { seed: self.failure.bundle.seed, plan: self.failure.bundle.run_plan() }
+        Trial { seed: self.failure.bundle.seed, plan: self.failure.bundle.plan.clone() }
     }
 
     fn remark(&mut self, label: &str, text: &str) {
@@ -217,7 +217,7 @@ impl Investigator<'_> {
     fn explain(&mut self, replayed: Option<ExplainedRun>) -> Result<(), UserError> {
         let shrunk = self.found.shrunk.clone().filter(|shrunk| self.is_gain(shrunk));
         let bundle = shrunk.as_ref().map_or(&self.failure.bundle, |shrunk| &shrunk.bundle);
-        let trial = Trial { seed: bundle.seed, plan: bundle.run_plan() };
+        let trial = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
         let watchdog = self.campaign.watchdog;
         let (mut explanation, trace) =
             replayed.unwrap_or_else(|| explain::of_case(self.scenario, &trial, watchdog))?;

@@ -76,8 +76,11 @@ impl Illustrator<'_> {
         let bundle = shrunk.map_or_else(|| Ok(failure.bundle.clone()), Bundle::read)?;
         bundle.plan.schedule.check().map_err(UserError::new)?;
         let scenario = scenarios::of_bundle(self.known, &bundle)?;
-        let drawing =
-            self.draw(scenario, Trial { seed: bundle.seed, plan: bundle.run_plan() }, Some(failure.kind()))?;
+        let drawing = self.draw(
+            scenario,
+            Trial { seed: bundle.seed, plan: bundle.plan.clone() },
+            Some(failure.kind()),
+        )?;
         if bundle
             .verdict
             .is_some_and(|verdict| verdict.trace_hash != events::hash(drawing.outcome.trace_hash))
@@ -100,7 +103,7 @@ impl Illustrator<'_> {
         });
         // The limits of triggers count too, because they stand for the faults that those will inject.
         let best = candidates.max_by_key(|(scenario, trial)| {
-            (scenario.is_primary(), trial.plan.schedule().indices_by_number().len())
+            (scenario.is_primary(), trial.plan.schedule.indices_by_number().len())
         });
         let (scenario, trial) = best.ok_or_else(|| UserError::new("no seed was run"))?;
         let drawing = self.draw(scenario, trial, None)?;

@@ -12,9 +12,8 @@ use crate::base::user_error::UserError;
 use crate::explain::faults::FaultWording;
 use crate::run::replayed;
 use crate::store::bundle::{self, Bundle};
-use seedfast_sim::__private::{RunFault, RunPlan, TimedFault};
 use seedfast_sim::deviation::Deviation;
-use seedfast_sim::{Fault, Nanos};
+use seedfast_sim::{Fault, Nanos, Plan, Timed};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -48,7 +47,7 @@ pub(super) struct Game {
 
 impl Game {
     pub(super) fn new(level: Level, watchdog: Duration) -> Result<Self, UserError> {
-        let run = PlayedRun::of(&level, level.run_plan(), watchdog)?;
+        let run = PlayedRun::of(&level, level.plan.clone(), watchdog)?;
         Ok(Game { undisturbed: run.decided_at, level, run, moves: Vec::new(), watchdog })
     }
 
@@ -80,7 +79,7 @@ impl Game {
     /// Checks a fault that strikes at `at` in `run`, after the `earlier` moves.
     fn check_rules(&self, earlier: &[MadeMove], at: Nanos, run: &PlayedRun) -> Result<(), String> {
         let LevelGoal::Delay { faults, .. } = self.level.goal else { return Ok(()) };
-        let schedule = run.plan.schedule();
+        let schedule = &run.plan.schedule;
         if next_heal(schedule, at).is_none() {
             return Err("time is up, and all faults have ended".to_owned());
         }
@@ -88,8 +87,8 @@ impl Game {
             return Err(format!("all {faults} faults are spent; rewind to spend them differently"));
         }
         // A leader that no client can reach stays the leader, so this would win with one move.
-        let blocks_a_client = |timed: &TimedFault| match (&timed.fault, timed.fault.deviation()) {
-            (&RunFault::Plain(Fault::Sever { from, to, .. }), _)
+        let blocks_a_client = |timed: &Timed| match (&timed.fault, timed.fault.deviation()) {
+            (&Fault::Sever { from, to, .. }, _)
             | (_, Some(Deviation::Message { from, to, delay: Some(_), .. })) => {
                 from.max(to) >= schedule.nodes
             }
@@ -124,12 +123,12 @@ impl Game {
     fn position(&self, count: usize) -> GamePosition {
         match self.moves[..count].last() {
             Some(made) => made.position.clone(),
-            None => GamePosition::new(self.level.run_plan().into_schedule()),
+            None => GamePosition::new(self.level.plan.schedule.clone()),
         }
     }
 
     fn run_of(&self, position: &GamePosition) -> Result<PlayedRun, UserError> {
-        let plan = RunPlan::new(position.schedule.clone(), self.run.plan.numbers().clone());
+        let plan = Plan::new(position.schedule.clone(), self.run.plan.workload.clone());
         PlayedRun::of(&self.level, plan, self.watchdog)
     }
 
@@ -164,13 +163,13 @@ impl Game {
             }
             LevelGoal::Violation => Value::Null,
         };
-        let wording = FaultWording::new(level.scenario, run.plan.schedule());
+        let wording = FaultWording::new(level.scenario, &run.plan.schedule);
         let scheduled: Vec<_> = level
-            .run_plan()
-            .schedule()
+            .plan
+            .schedule
             .faults
             .iter()
-            .filter(|timed| is_disturbance(&timed.fault) && run.plan.schedule().faults.contains(timed))
+            .filter(|timed| is_disturbance(&timed.fault) && run.plan.schedule.faults.contains(timed))
             .map(|timed| json!({ "at": timed.at, "text": wording.of_planned(&timed.fault) }))
             .collect();
         json!({
@@ -182,7 +181,7 @@ impl Game {
             "scoring": scoring,
             "start": level.start,
             "now": now,
-            "heal": next_heal(run.plan.schedule(), 0),
+            "heal": next_heal(&run.plan.schedule, 0),
             "end": run.end(),
             "moves": self.moves,
             "scheduled": scheduled,

@@ -1,6 +1,5 @@
 //! Levels: a plan without faults, with a goal and hints.
 
-use seedfast_sim::__private::RunPlan;
 use seedfast_sim::{Nanos, Plan, Scenario};
 
 /// One level of the game.
@@ -49,10 +48,6 @@ pub enum LevelGoal {
 }
 
 impl Level {
-    pub(super) fn run_plan(&self) -> RunPlan {
-        RunPlan::of_released(&self.plan)
-    }
-
     /// Creates a level without rules or hints, from any run.
     pub fn new(scenario: &'static dyn Scenario, seed: u64, plan: Plan) -> Self {
         Level {

@@ -138,13 +138,13 @@ fn select(
         let case = Trial { seed: case.seed, plan: case.plan };
         let fixed = guarded(options.watchdog, move || triggers::at_fixed_times(scenario, case))?;
         let case = fixed.ok_or_else(|| UserError::new("the run did not end in time; raise --watchdog"))??;
-        return Ok(vec![Level::new(scenario, case.seed, case.plan.released())]);
+        return Ok(vec![Level::new(scenario, case.seed, case.plan)]);
     }
     let scenario = named?;
     let mut plan = execute::plan(scenario, 0)?;
-    plan.schedule_mut().remove_triggers();
-    plan.schedule_mut().faults.retain(|timed| !moves::is_disturbance(&timed.fault));
-    Ok(vec![Level::new(scenario, 0, plan.released())])
+    plan.schedule.remove_triggers();
+    plan.schedule.faults.retain(|timed| !moves::is_disturbance(&timed.fault));
+    Ok(vec![Level::new(scenario, 0, plan)])
 }
 
 /// Begins the game of a level, at the time of `--at`.

@@ -8,9 +8,8 @@ use super::outages::OutageKind;
 use super::run::PlayedRun;
 use crate::base::user_error::UserError;
 use crate::show::messages::Class;
-use seedfast_sim::__private::{RunFault, RunSchedule, TimedFault};
 use seedfast_sim::deviation::Deviation;
-use seedfast_sim::{Cut, Fault, Loss, Nanos, Target};
+use seedfast_sim::{Cut, Fault, Loss, Nanos, Schedule, Target, Timed};
 use serde::{Deserialize, Serialize};
 
 /// The size of a step of a wall clock, in nanoseconds.
@@ -56,12 +55,12 @@ impl PlayerMove {
 }
 
 /// Whether a fault disturbs a run. The heal and the commands of operators belong to the scenario.
-pub(super) fn is_disturbance(fault: &RunFault) -> bool {
+pub(super) fn is_disturbance(fault: &Fault) -> bool {
     *fault != Fault::Heal && !fault.is_command() && fault.strike().is_none()
 }
 
 /// Returns the time of the first heal after `now`.
-pub(super) fn next_heal(schedule: &RunSchedule, now: Nanos) -> Option<Nanos> {
+pub(super) fn next_heal(schedule: &Schedule, now: Nanos) -> Option<Nanos> {
     schedule
         .faults
         .iter()
@@ -73,13 +72,13 @@ pub(super) fn next_heal(schedule: &RunSchedule, now: Nanos) -> Option<Nanos> {
 /// A schedule with the moves up to some time.
 #[derive(Clone)]
 pub(super) struct GamePosition {
-    pub(super) schedule: RunSchedule,
+    pub(super) schedule: Schedule,
     /// The faults that the player has aimed at single messages, by the identifiers of these.
-    intercepted: Vec<(u64, TimedFault)>,
+    intercepted: Vec<(u64, Timed)>,
 }
 
 impl GamePosition {
-    pub(super) fn new(schedule: RunSchedule) -> Self {
+    pub(super) fn new(schedule: Schedule) -> Self {
         GamePosition { schedule, intercepted: Vec::new() }
     }
 
@@ -153,8 +152,8 @@ impl PositionEdit<'_> {
             PlayerMove::Drop { message } => self.intercept(message, None)?,
             PlayerMove::Release { message } => self.release(message)?,
             PlayerMove::CancelScheduled => {
-                let scheduled = self.level.run_plan().into_schedule().faults;
-                let stays = |timed: &TimedFault| {
+                let scheduled = self.level.plan.schedule.faults.clone();
+                let stays = |timed: &Timed| {
                     timed.at <= self.now || !is_disturbance(&timed.fault) || !scheduled.contains(timed)
                 };
                 self.position.schedule.faults.retain(stays);
@@ -170,11 +169,11 @@ impl PositionEdit<'_> {
     }
 
     fn add(&mut self, fault: Fault) {
-        self.insert(TimedFault::new(self.at, fault));
+        self.insert(Timed::new(self.at, fault));
     }
 
     /// Inserts a fault behind all that strike before it, so that these keep their numbers in the trace.
-    fn insert(&mut self, timed: TimedFault) {
+    fn insert(&mut self, timed: Timed) {
         let faults = &mut self.position.schedule.faults;
         let index = faults.iter().rposition(|other| other.at <= timed.at).map_or(0, |index| index + 1);
         faults.insert(index, timed);
@@ -193,11 +192,10 @@ impl PositionEdit<'_> {
         let mut outages = self.run.outages_at(self.now).filter(|outage| outage.kind == kind).peekable();
         outages.peek().ok_or("there is no such fault to repair")?;
         for index in outages.filter_map(|outage| outage.fault) {
-            let TimedFault { at: began, fault: RunFault::Plain(fault) } =
-                &mut self.position.schedule.faults[index]
-            else {
+            let Timed { at: began, fault } = &mut self.position.schedule.faults[index];
+            if !fault.is_plain() {
                 continue;
-            };
+            }
             if let Fault::Partition { lasts, .. } | Fault::Impair { lasts, .. } = fault {
                 *lasts = Some(self.at - *began);
             } else if let Some(lasts) = fault.lasts_mut() {
@@ -226,7 +224,7 @@ impl PositionEdit<'_> {
             picture.messages.iter().filter(|other| other.id < id && (other.from, other.to) == (from, to));
         let skip = earlier.flat_map(|other| other.due).filter(|other| *other == Some(due)).count() as u32;
         let delay = until.map(|until| until.saturating_sub(due).max(1));
-        let timed = TimedFault { at: due, fault: Deviation::Message { from, to, skip, delay }.into() };
+        let timed = Timed { at: due, fault: Deviation::Message { from, to, skip, delay }.into() };
         self.position.intercepted.push((id, timed.clone()));
         self.insert(timed);
         Ok(())

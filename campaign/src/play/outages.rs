@@ -1,9 +1,8 @@
 //! The periods in which a node or a link does not work, read from a trace; and the rule that spares a majority.
 
 use crate::run::events;
-use seedfast_sim::__private::RunSchedule;
 use seedfast_sim::trace::{Actor, EventKind, TurnCause};
-use seedfast_sim::{Fault, Impairment, Nanos};
+use seedfast_sim::{Fault, Impairment, Nanos, Schedule};
 use serde::Serialize;
 
 /// What does not work.
@@ -52,9 +51,10 @@ impl Outage {
 }
 
 /// Returns all outages of a run.
-pub(super) fn of(trace: &[u8], schedule: &RunSchedule) -> Vec<Outage> {
+pub(super) fn of(trace: &[u8], schedule: &Schedule) -> Vec<Outage> {
     let mut outages: Vec<Outage> = Vec::new();
-    let cause = |outage: &Outage| outage.fault.and_then(|index| schedule.faults[index].fault.plain());
+    let plain = |index: usize| Some(&schedule.faults[index].fault).filter(|fault| fault.is_plain());
+    let cause = |outage: &Outage| outage.fault.and_then(plain);
     let indices = schedule.indices_by_number();
     let index_of = |number: u32| *indices.get(number as usize)?;
     for event in events::read(trace) {
@@ -76,8 +76,7 @@ pub(super) fn of(trace: &[u8], schedule: &RunSchedule) -> Vec<Outage> {
                 end(&|outage| outage.fault == Some(index))
             }
             (EventKind::Fault { number, target, .. }, _) => {
-                let Some(fault) = index_of(number).and_then(|index| schedule.faults[index].fault.plain())
-                else {
+                let Some(fault) = index_of(number).and_then(plain) else {
                     continue;
                 };
                 // The trace has no record for the end of a fault that is healed or replaced.
@@ -98,7 +97,7 @@ pub(super) fn of(trace: &[u8], schedule: &RunSchedule) -> Vec<Outage> {
 }
 
 /// Returns what does not work while `fault` lasts. `node` is its target, if it has one.
-fn caused_by(fault: &Fault, node: u8, schedule: &RunSchedule) -> Vec<OutageKind> {
+fn caused_by(fault: &Fault, node: u8, schedule: &Schedule) -> Vec<OutageKind> {
     let endpoints = schedule.nodes + schedule.clients;
     let isolated =
         |peers: u8| (0..peers).filter(|peer| *peer != node).map(|peer| OutageKind::cut(node, peer)).collect();

@@ -8,9 +8,9 @@ use crate::run::events::{self, Descriptions};
 use crate::run::execute;
 use crate::show;
 use crate::show::picture::{Picture, RunResults};
-use seedfast_sim::__private::{DescribedWrite, PlanRun, RunPlan};
+use seedfast_sim::__private::DescribedWrite;
 use seedfast_sim::trace::{EventKind, Memory};
-use seedfast_sim::{Nanos, RunOutput, World};
+use seedfast_sim::{Nanos, Plan, RunOutput, RunRequest, World};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const WINDOW: usize = 60_000;
 
 /// A whole run: what has happened, and what will happen unless the player moves again.
 pub(super) struct PlayedRun {
-    pub(super) plan: RunPlan,
+    pub(super) plan: Plan,
     pub(super) output: RunOutput,
     pub(super) trace: Vec<u8>,
     pub(super) outages: Vec<Outage>,
@@ -29,18 +29,18 @@ pub(super) struct PlayedRun {
 }
 
 impl PlayedRun {
-    pub(super) fn of(level: &Level, plan: RunPlan, watchdog: Duration) -> Result<Self, UserError> {
-        plan.schedule().check().map_err(UserError::new)?;
+    pub(super) fn of(level: &Level, plan: Plan, watchdog: Duration) -> Result<Self, UserError> {
+        plan.schedule.check().map_err(UserError::new)?;
         let Level { scenario, seed, goal, .. } = *level;
         watched(watchdog, move || {
             let mut memory = Memory::default();
-            let request = PlanRun { events: true, ..PlanRun::whole(seed, &plan) };
+            let request = RunRequest { events: true, ..RunRequest::whole(seed, &plan) };
             let (output, writes) = execute::run_described(&mut World::new(), scenario, request, &mut memory)?;
             let decided_at = match goal {
                 LevelGoal::Delay { decided_at, .. } => decided_at(&output.events),
                 LevelGoal::Violation => None,
             };
-            let outages = outages::of(&memory.0, plan.schedule());
+            let outages = outages::of(&memory.0, &plan.schedule);
             Ok(PlayedRun { plan, output, trace: memory.0, outages, writes, decided_at })
         })
     }

@@ -7,7 +7,8 @@ use super::conclusion::Conclusion;
 use super::notes::NOTE_SUBJECT;
 use crate::base::duration::approximate;
 use seedfast_harness::sampler::MILLI;
-use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::__private::PlanKey;
+use seedfast_sim::Plan;
 use seedfast_sim::evidence::Evidence;
 use serde_json::{Value, json};
 
@@ -25,8 +26,8 @@ pub struct TimeScale {
 
 impl TimeScale {
     /// Returns that of a plan, if a seed of a protocol has drawn it.
-    pub fn of_plan(plan: &RunPlan) -> Option<Self> {
-        let schedule = plan.schedule();
+    pub fn of_plan(plan: &Plan) -> Option<Self> {
+        let schedule = &plan.schedule;
         Some(TimeScale {
             main_timeout: plan.get(&PlanKey::TimeoutMillis)?,
             timeout: plan.get(&PlanKey::SeedTimeoutMillis)?,

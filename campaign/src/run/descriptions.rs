@@ -5,9 +5,9 @@ use crate::base::text::clipped;
 use crate::run::execute;
 use seedfast_boundary::__private::{LIBRARY_LINE, one_line};
 use seedfast_boundary::{Kind, NodeId, ObservationKind, OperationId, Process};
-use seedfast_sim::__private::{DescribedWrite, RunPlan};
+use seedfast_sim::__private::DescribedWrite;
 use seedfast_sim::trace::Actor;
-use seedfast_sim::{Scenario, Scene};
+use seedfast_sim::{Plan, Scenario, Scene};
 use std::collections::HashMap;
 
 /// Maximum number of characters of a request, a response, a step or a write.
@@ -25,10 +25,10 @@ pub(crate) struct Descriptions {
 
 impl Descriptions {
     /// Uses the descriptions of the processes that `scenario` runs.
-    pub(crate) fn of(scenario: &dyn Scenario, seed: u64, plan: &RunPlan) -> Self {
+    pub(crate) fn of(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Self {
         let Ok(mut scene) = execute::scene(scenario, seed, plan) else { return Self::none() };
         // The nodes of programs all run the same kernel.
-        let nodes = if scenario.executor().is_some() { 1 } else { plan.schedule().nodes };
+        let nodes = if scenario.executor().is_some() { 1 } else { plan.schedule.nodes };
         // The failure that is shown may be a panic of a constructor.
         let processes = (0..nodes).map_while(|node| quietly(|| scene.process(NodeId(node))).ok()).collect();
         Descriptions { scene: Some(scene), ..Self::of_processes(processes) }

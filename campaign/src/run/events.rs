@@ -361,7 +361,7 @@ mod tests {
     /// The trace of a seed of the toy.
     fn trace() -> (Vec<u8>, Descriptions) {
         let toy = &seedfast_scenarios::toy::TOY;
-        let plan = toy.plan_typed(4);
+        let plan = toy.plan(4);
         let subject = crate::run::rerun::Subject { scenario: toy, seed: 4, plan: &plan };
         (subject.record(&mut World::new()).expect("a valid plan").1, Descriptions::of(toy, 4, &plan))
     }

@@ -3,10 +3,10 @@
 use crate::base::hint::ReplayHint;
 use crate::base::panics::quietly;
 use crate::base::user_error::UserError;
-use seedfast_sim::__private::{DescribedWrite, PlanRun, RunPlan, run_plan, with_described_writes};
+use seedfast_sim::__private::{DescribedWrite, run_plan, with_described_writes};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Outcome, RunOutput, Scenario, Scene, World};
+use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, Scene, World};
 
 /// Runs `plan`, drawn for `seed` or read from a bundle, and writes the trace to `sink`.
 ///
@@ -16,10 +16,10 @@ pub fn execute(
     world: &mut World,
     scenario: &dyn Scenario,
     seed: u64,
-    plan: &RunPlan,
+    plan: &Plan,
     sink: &mut dyn TraceSink,
 ) -> Result<Outcome, UserError> {
-    Ok(run(world, scenario, PlanRun::whole(seed, plan), sink)?.outcome)
+    Ok(run(world, scenario, RunRequest::whole(seed, plan), sink)?.outcome)
 }
 
 /// Runs a plan as far as it is requested: in `world`, unless the scenario has an executor of its own.
@@ -29,12 +29,12 @@ pub fn execute(
 pub fn run(
     world: &mut World,
     scenario: &dyn Scenario,
-    request: PlanRun<'_>,
+    request: RunRequest<'_>,
     sink: &mut dyn TraceSink,
 ) -> Result<RunOutput, UserError> {
     match scenario.executor() {
         Some(executor) => {
-            executor.execute_typed(request, None, sink).map_err(|why| refused(scenario, request.seed, &why))
+            executor.execute(request, sink).map_err(|why| refused(scenario, request.seed, &why))
         }
         None => run_scene(world, scenario, request, None, sink),
     }
@@ -43,7 +43,7 @@ pub fn run(
 fn run_scene(
     world: &mut World,
     scenario: &dyn Scenario,
-    request: PlanRun<'_>,
+    request: RunRequest<'_>,
     branch: Option<Branch>,
     sink: &mut dyn TraceSink,
 ) -> Result<RunOutput, UserError> {
@@ -59,7 +59,7 @@ fn run_scene(
 pub(crate) fn run_described(
     world: &mut World,
     scenario: &dyn Scenario,
-    request: PlanRun<'_>,
+    request: RunRequest<'_>,
     sink: &mut dyn TraceSink,
 ) -> Result<(RunOutput, Vec<DescribedWrite>), UserError> {
     let (output, writes) = with_described_writes(world, |world| run(world, scenario, request, sink));
@@ -71,14 +71,14 @@ pub(crate) fn branch(
     world: &mut World,
     scenario: &dyn Scenario,
     seed: u64,
-    plan: &RunPlan,
+    plan: &Plan,
     branch: Branch,
 ) -> Result<Outcome, UserError> {
-    let request = PlanRun::whole(seed, plan);
+    let request = RunRequest::whole(seed, plan);
     let output = match scenario.executor() {
-        Some(executor) => executor
-            .execute_typed(request, Some(branch), &mut NoTrace)
-            .map_err(|why| refused(scenario, seed, &why))?,
+        Some(executor) => {
+            executor.execute_branch(request, branch).map_err(|why| refused(scenario, seed, &why))?
+        }
         None => run_scene(world, scenario, request, Some(branch), &mut NoTrace)?,
     };
     Ok(output.outcome)
@@ -88,16 +88,20 @@ pub(crate) fn branch(
 ///
 /// # Errors
 /// If the scenario panics.
-pub(crate) fn plan(scenario: &dyn Scenario, seed: u64) -> Result<RunPlan, UserError> {
-    quietly(|| scenario.plan_typed(seed)).map_err(|panic| panicked(scenario, seed, "drew its plan", &panic))
+pub(crate) fn plan(scenario: &dyn Scenario, seed: u64) -> Result<Plan, UserError> {
+    let mut plan =
+        quietly(|| scenario.plan(seed)).map_err(|panic| panicked(scenario, seed, "drew its plan", &panic))?;
+    // A schedule that comes straight from a `FaultMix` lists its limits.
+    plan.schedule.gather_limits();
+    Ok(plan)
 }
 
 /// Creates the scene of one run: its processes, its clients and its judge.
 ///
 /// # Errors
 /// If the scenario refuses the plan, or panics.
-pub(crate) fn scene(scenario: &dyn Scenario, seed: u64, plan: &RunPlan) -> Result<Box<dyn Scene>, UserError> {
-    match quietly(|| scenario.scene_typed(plan, seed)) {
+pub(crate) fn scene(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Result<Box<dyn Scene>, UserError> {
+    match quietly(|| scenario.scene(plan, seed)) {
         Ok(Ok(scene)) => Ok(scene),
         Ok(Err(why)) => Err(refused(scenario, seed, &why)),
         Err(panic) => Err(panicked(scenario, seed, "created its scene", &panic)),

@@ -187,7 +187,10 @@ mod tests {
             failures[0].identity.test = "test_v1".into();
             failures[1].identity.test = "test_v2".into();
             let broken = Some(Broken { violation: failures[0].violation(), at: 0, event: 0 });
-            Outcome { broken, failures, ..Outcome::default() }
+            let mut outcome = Outcome::default();
+            outcome.broken = broken;
+            outcome.failures = failures;
+            outcome
         };
         let mut outcome = run(["first", "second"]);
         let kinds = FailureKind::all(&outcome);

@@ -2,7 +2,7 @@
 
 mod descriptions;
 pub(crate) mod events;
-pub(crate) mod execute;
+pub mod execute;
 pub mod executor;
 pub(crate) mod extra_runs;
 #[doc(hidden)]

@@ -5,8 +5,8 @@ use crate::base::duration::human;
 use crate::base::status::{StatusEntry, StatusText};
 use crate::base::text::count;
 use crate::run::executor::{self, RunPurpose};
-use seedfast_sim::__private::{RunPlan, SuiteTest};
-use seedfast_sim::{Fault, Nanos};
+use seedfast_sim::__private::SuiteTest;
+use seedfast_sim::{Fault, Nanos, Plan};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -26,7 +26,7 @@ pub enum ProgressPhase {
 /// How far a run has come.
 pub struct ProgressPosition<'a> {
     /// The plan of the run, unless it is only a boot.
-    pub plan: Option<&'a RunPlan>,
+    pub plan: Option<&'a Plan>,
     /// Whether it is a diagnostic replay.
     pub is_diagnostic: bool,
     /// The present phase.
@@ -120,7 +120,7 @@ fn describe(position: &ProgressPosition<'_>) -> String {
         text += "diagnostic replay: ";
     }
     let is_calm =
-        position.plan.iter().flat_map(|plan| &plan.schedule().faults).all(|timed| timed.fault == Fault::Heal);
+        position.plan.iter().flat_map(|plan| &plan.schedule.faults).all(|timed| timed.fault == Fault::Heal);
     let phase = match position.phase {
         ProgressPhase::Boot => "boot",
         _ if is_calm => "no faults",

@@ -9,10 +9,10 @@ use crate::run::failure_kind::FailureKind;
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
-use seedfast_sim::__private::{PlanKey, RunFault, RunPlan, RunSchedule, TriggerAction};
+use seedfast_sim::__private::{PlanKey, TriggerAction};
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Nanos, Scenario};
+use seedfast_sim::{Fault, Nanos, Plan, Scenario, Schedule};
 use serde::{Deserialize, Serialize};
 use std::mem::{Discriminant, discriminant};
 
@@ -57,8 +57,8 @@ enum PlanFeature {
     Number(PlanKey, u64),
 }
 
-fn features(plan: &RunPlan) -> Vec<PlanFeature> {
-    let RunSchedule { nodes, network, faults, .. } = plan.schedule();
+fn features(plan: &Plan) -> Vec<PlanFeature> {
+    let Schedule { nodes, network, faults, .. } = &plan.schedule;
     let mut features = vec![PlanFeature::Nodes(*nodes)];
     features.extend((network.loss > 0).then_some(PlanFeature::Loss));
     features.extend((network.duplication > 0).then_some(PlanFeature::Duplication));
@@ -69,28 +69,33 @@ fn features(plan: &RunPlan) -> Vec<PlanFeature> {
     };
     for timed in faults {
         match &timed.fault {
-            RunFault::Plain(fault) => add(PlanFeature::Fault(discriminant(fault))),
-            RunFault::Strike(strike) => add(PlanFeature::Strike(discriminant(&strike.effect))),
-            RunFault::Deviation { .. } | RunFault::Program(..) => add(PlanFeature::Deviation),
+            Fault::Strike(strike) => add(PlanFeature::Strike(discriminant(&strike.effect))),
+            Fault::Deviation { .. } | Fault::Program { .. } => add(PlanFeature::Deviation),
+            plain => add(PlanFeature::Fault(discriminant(plain))),
         }
         if let Some(rule) = timed.fault.triggers() {
             rule.actions.iter().for_each(|action| add(PlanFeature::Trigger(*action)));
             rule.late.iter().for_each(|_| add(PlanFeature::LateMessages));
         }
     }
-    features.extend(plan.numbers().iter().map(|(key, value)| PlanFeature::Number(key.clone(), *value)));
+    features.extend(plan.workload.iter().map(|(key, value)| PlanFeature::Number(key.clone(), *value)));
     features
 }
 
 /// Returns the features of a plan without its numbers, and with the parts of its strikes.
-fn fault_features(plan: &RunPlan) -> Vec<PlanFeature> {
+fn fault_features(plan: &Plan) -> Vec<PlanFeature> {
     let mut features = features(plan);
     features.retain(|feature| !matches!(feature, PlanFeature::Number(..)));
-    for timed in &plan.schedule().faults {
-        if let RunFault::Strike(strike) = &timed.fault
+    for timed in &plan.schedule.faults {
+        if let Fault::Strike(strike) = &timed.fault
             && let StrikeEffect::Faults(parts) = &strike.effect
         {
-            features.extend(parts.iter().map(|part| PlanFeature::Fault(discriminant(part))));
+            features.extend(
+                parts
+                    .iter()
+                    .filter(|part| part.is_plain())
+                    .map(|part| PlanFeature::Fault(discriminant(part))),
+            );
         }
     }
     features
@@ -139,7 +144,7 @@ impl FailureRelatives {
                 let mut case = redrawn(&self.shrunk);
                 self.stretch(&mut case.plan, STRETCHES[number as usize % STRETCHES.len()]);
                 // A scenario refuses a plan that is outside its assumptions.
-                let is_valid = case.plan.schedule().check().is_ok()
+                let is_valid = case.plan.schedule.check().is_ok()
                     && execute::scene(self.scenario, seed, &case.plan).is_ok();
                 if is_valid { case } else { redrawn(&self.shrunk) }
             }
@@ -166,14 +171,14 @@ impl FailureRelatives {
     }
 
     /// Multiplies all times by one factor, so that faults keep their order and overlap no more than they did.
-    fn stretch(&self, plan: &mut RunPlan, percent: u64) {
-        let whole = self.unshrunk.plan.schedule();
+    fn stretch(&self, plan: &mut Plan, percent: u64) {
+        let whole = &self.unshrunk.plan.schedule;
         if let Some(operations) = self.unshrunk.plan.get(&PlanKey::OperationsDrawn) {
             plan.set(PlanKey::OperationsDrawn, operations);
             plan.set(PlanKey::OperationsKept, operations);
-            plan.schedule_mut().clients = whole.clients;
+            plan.schedule.clients = whole.clients;
         }
-        let schedule = plan.schedule_mut();
+        let schedule = &mut plan.schedule;
         let has_restart = schedule.has_fault(&|fault| matches!(fault, Fault::Restart { .. }));
         if schedule.has_triggers() || has_restart || schedule.has_fault(&is_open_ended) {
             return;
@@ -187,10 +192,10 @@ impl FailureRelatives {
         let lengthen = |fault: &mut Fault| {
             let class = discriminant(&*fault);
             // A correct protocol may rely on the longest outage that its scenario draws.
-            if let Some(lasts) = variation::plain_outage(fault)
+            if let Some(lasts) = variation::outage(fault)
                 && whole.has_fault(&|drawn| {
                     discriminant(drawn) == class
-                        && variation::plain_outage(&mut drawn.clone()).copied() >= Some(stretched(*lasts))
+                        && variation::outage(&mut drawn.clone()).copied() >= Some(stretched(*lasts))
                 })
             {
                 *lasts = stretched(*lasts);
@@ -199,13 +204,12 @@ impl FailureRelatives {
         for timed in schedule.faults.iter_mut().filter(|timed| is_moved(timed.at)) {
             timed.at = stretched(timed.at);
             match &mut timed.fault {
-                RunFault::Plain(fault) => lengthen(fault),
-                RunFault::Strike(strike) => {
+                Fault::Strike(strike) => {
                     if let StrikeEffect::Faults(parts) = &mut strike.effect {
                         parts.iter_mut().for_each(lengthen);
                     }
                 }
-                _ => {}
+                fault => lengthen(fault),
             }
         }
         schedule.end = schedule.end.max(whole.end);

@@ -5,9 +5,9 @@ use crate::base::{interrupt, panics};
 use crate::run::rerun::Capped;
 use crate::run::{execute, executor};
 use seedfast_boundary::{Instant, NodeId};
-use seedfast_sim::__private::{DescribedWrite, PlanRun, RunPlan};
+use seedfast_sim::__private::DescribedWrite;
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Outcome, RunOutput, Scenario, World};
+use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, World};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -57,12 +57,12 @@ impl TraceSink for ReplayTrace {
 pub(crate) fn run(
     scenario: &'static dyn Scenario,
     seed: u64,
-    plan: &RunPlan,
+    plan: &Plan,
     exports: ReplayExports,
     until: Option<Duration>,
 ) -> Result<Replayed, UserError> {
     let until = until.map(|until| Instant::from_nanos(u64::try_from(until.as_nanos()).unwrap_or(u64::MAX)));
-    let request = PlanRun { seed, plan, until, history: exports.history, events: exports.events };
+    let request = RunRequest { seed, plan, until, history: exports.history, events: exports.events };
     let mut world = World::new();
     let kept = Capped::new(exports.max_trace_bytes);
     let mut sink = ReplayTrace { kept, ends_run: scenario.executor().is_none() };
@@ -81,8 +81,8 @@ pub(crate) fn run(
 }
 
 /// Returns how each process describes its state after a run.
-pub(crate) fn final_states(world: &World, plan: &RunPlan) -> Vec<Option<String>> {
+pub(crate) fn final_states(world: &World, plan: &Plan) -> Vec<Option<String>> {
     // A process that has panicked may panic again.
     let state = |node| panics::quietly(|| world.process(NodeId(node))?.describe_state()).ok()?;
-    (0..plan.schedule().nodes).map(state).collect()
+    (0..plan.schedule.nodes).map(state).collect()
 }

@@ -5,9 +5,8 @@ use crate::base::user_error::UserError;
 pub use crate::run::events::Origin;
 use crate::run::events::{self, Descriptions};
 use crate::run::execute::execute;
-use seedfast_sim::__private::RunPlan;
 use seedfast_sim::trace::{Compare, Memory, NoTrace, TraceSink};
-use seedfast_sim::{Outcome, Scenario, World};
+use seedfast_sim::{Outcome, Plan, Scenario, World};
 use serde::{Deserialize, Serialize};
 use std::ops::ControlFlow;
 
@@ -64,7 +63,7 @@ pub(crate) struct Reference<'a> {
 pub(crate) struct Subject<'a> {
     pub(crate) scenario: &'static dyn Scenario,
     pub(crate) seed: u64,
-    pub(crate) plan: &'a RunPlan,
+    pub(crate) plan: &'a Plan,
 }
 
 impl Subject<'_> {

@@ -4,11 +4,11 @@ use super::events;
 use super::rerun::Subject;
 use super::trial::Trial;
 use crate::base::user_error::UserError;
-use seedfast_sim::__private::{RunFault, RunSchedule, TimedFault, list_fired_strikes};
+use seedfast_sim::__private::list_fired_strikes;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::trace::EventKind;
-use seedfast_sim::{Nanos, Scenario, World};
+use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed, World};
 
 /// This is enough for a few elections, and leaves the fault within a run of a few seconds.
 const EXTRA_WAIT: Nanos = 1_000_000_000;
@@ -17,12 +17,12 @@ fn trace_of(scenario: &'static dyn Scenario, case: &Trial) -> Result<Vec<u8>, Us
     Ok(Subject { scenario, seed: case.seed, plan: &case.plan }.record(&mut World::new())?.1)
 }
 
-fn triggered(timed: &TimedFault) -> Option<&PlannedStrike> {
+fn triggered(timed: &Timed) -> Option<&PlannedStrike> {
     timed.fault.strike().filter(|strike| strike.is_triggered())
 }
 
-fn change_wait(timed: &mut TimedFault, change: &dyn Fn(Option<Nanos>) -> Option<Nanos>) {
-    if let RunFault::Strike(strike) = &mut timed.fault
+fn change_wait(timed: &mut Timed, change: &dyn Fn(Option<Nanos>) -> Option<Nanos>) {
+    if let Fault::Strike(strike) = &mut timed.fault
         && strike.is_triggered()
         && let Some(moment) = &mut strike.moment
     {
@@ -32,7 +32,7 @@ fn change_wait(timed: &mut TimedFault, change: &dyn Fn(Option<Nanos>) -> Option<
 
 /// Lets no fault wait for its event longer than it did in this trace. The run stays the same, and keeps its faults
 /// after an edit of the protocol that rewords a line or renumbers its messages.
-pub(crate) fn add_deadlines(schedule: &mut RunSchedule, trace: &[u8]) {
+pub(crate) fn add_deadlines(schedule: &mut Schedule, trace: &[u8]) {
     let indices = schedule.indices_by_number();
     for event in events::read(trace) {
         if let EventKind::Fault { number, .. } = event.what
@@ -46,7 +46,7 @@ pub(crate) fn add_deadlines(schedule: &mut RunSchedule, trace: &[u8]) {
 }
 
 /// Lets faults wait longer for their events, which occur at other times in a variation of the run.
-pub(crate) fn extend_deadlines(schedule: &mut RunSchedule) {
+pub(crate) fn extend_deadlines(schedule: &mut Schedule) {
     for timed in &mut schedule.faults {
         change_wait(timed, &|wait| wait.map(|wait| wait.saturating_add(EXTRA_WAIT)));
     }
@@ -54,22 +54,22 @@ pub(crate) fn extend_deadlines(schedule: &mut RunSchedule) {
 
 /// Returns the same run with one entry for each trigger that fires, which waits for its event; `None` without triggers.
 pub(crate) fn listed(scenario: &'static dyn Scenario, case: &Trial) -> Result<Option<Trial>, UserError> {
-    if !case.plan.schedule().has_triggers() {
+    if !case.plan.schedule.has_triggers() {
         return Ok(None);
     }
     let mut listed = case.clone();
-    list_fired_strikes(listed.plan.schedule_mut(), &mut events::read(&trace_of(scenario, case)?));
+    list_fired_strikes(&mut listed.plan.schedule, &mut events::read(&trace_of(scenario, case)?));
     Ok(Some(listed))
 }
 
 /// Returns the same run with plain faults at fixed times instead, which a player can foresee and repair.
 pub(crate) fn at_fixed_times(scenario: &'static dyn Scenario, case: Trial) -> Result<Trial, UserError> {
     let mut case = listed(scenario, &case)?.unwrap_or(case);
-    if case.plan.schedule().faults.iter().all(|timed| triggered(timed).is_none()) {
+    if case.plan.schedule.faults.iter().all(|timed| triggered(timed).is_none()) {
         return Ok(case);
     }
     let trace = trace_of(scenario, &case)?;
-    let faults = &mut case.plan.schedule_mut().faults;
+    let faults = &mut case.plan.schedule.faults;
     for event in events::read(&trace) {
         if let EventKind::Fault { number, .. } = event.what
             && let Some(mut strike) = faults.get(number as usize).and_then(triggered).cloned()
@@ -80,7 +80,7 @@ pub(crate) fn at_fixed_times(scenario: &'static dyn Scenario, case: Trial) -> Re
                 strike.moment = None;
                 plain.push(strike.into());
             }
-            faults.extend(plain.into_iter().map(|fault| TimedFault::new(at, fault)));
+            faults.extend(plain.into_iter().map(|fault| Timed::new(at, fault)));
         }
     }
     faults.retain(|timed| triggered(timed).is_none());

@@ -3,16 +3,15 @@
 //! Among these runs the settings, the heal and the end stay, because scenes derive their clients' pace and
 //! their deadlines from them.
 
-use crate::compat::plans::{calm_numbers, pinned_keys};
 use crate::run::execute;
 use crate::run::pool::PooledRun;
 use crate::run::trial::Trial;
 use crate::run::triggers::extend_deadlines;
-use seedfast_sim::__private::{PlanKey, ProgramFault, RunFault, RunPlan, RunSchedule, SuiteTest, TimedFault};
+use seedfast_sim::__private::{PlanKey, ProgramFault, SuiteTest};
 use seedfast_sim::draw::{Branch, KeyedDraws};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Scenario};
+use seedfast_sim::{Fault, Nanos, Plan, Scenario, Schedule, Timed};
 
 /// The purposes of the draws.
 const BRANCHES: u64 = 0;
@@ -29,21 +28,21 @@ const SAMPLED_PLANS: u64 = 64;
 /// Returns a case with the heal and the time after it that shrinking has cut off, if it has. Without them, a run that is
 /// delayed a little would end before its judge has seen anything, and count as held.
 pub(crate) fn uncut(scenario: &dyn Scenario, case: &Trial) -> Option<Trial> {
-    let drawn = execute::plan(scenario, case.seed).ok()?.into_schedule();
+    let drawn = execute::plan(scenario, case.seed).ok()?.schedule;
     let drawn_heal = drawn.heal_time()?;
     let mut longer = case.clone();
-    let schedule = longer.plan.schedule_mut();
+    let schedule = &mut longer.plan.schedule;
     let heal = schedule.heal_time().unwrap_or_else(|| {
         let at = drawn_heal.max(schedule.end);
-        schedule.faults.push(TimedFault::new(at, Fault::Heal));
+        schedule.faults.push(Timed::new(at, Fault::Heal));
         at
     });
     schedule.end = heal.checked_add(drawn.end.checked_sub(drawn_heal)?)?;
-    (schedule.end > case.plan.schedule().end && schedule.check().is_ok()).then_some(longer)
+    (schedule.end > case.plan.schedule.end && schedule.check().is_ok()).then_some(longer)
 }
 
 /// Returns the strike, without its durations, if a fault is a step of an operator. Judges and programs may rely on those.
-fn operator_step(timed: &TimedFault) -> Option<PlannedStrike> {
+fn operator_step(timed: &Timed) -> Option<PlannedStrike> {
     let mut strike = timed.fault.strike()?.clone();
     strike.effect.durations_mut().into_iter().for_each(|lasts| *lasts = 0);
     strike.moment = None;
@@ -51,51 +50,46 @@ fn operator_step(timed: &TimedFault) -> Option<PlannedStrike> {
 }
 
 /// Copies the numbers for which the operator's steps of a plan were drawn.
-fn adopt_operator_numbers(scenario: &dyn Scenario, plan: &mut RunPlan, drawn: &RunPlan) {
-    let pinned = pinned_keys(scenario);
+fn adopt_operator_numbers(scenario: &dyn Scenario, plan: &mut Plan, drawn: &Plan) {
+    let pinned = scenario.pinned().into_iter().map(PlanKey::named).collect::<Vec<_>>();
     let is_needed = |key: &PlanKey| matches!(key, PlanKey::Instances(_)) || pinned.contains(key);
-    plan.numbers_mut().extend(drawn.numbers().clone().into_iter().filter(|(name, _)| is_needed(name)));
+    plan.workload.extend(drawn.workload.clone().into_iter().filter(|(name, _)| is_needed(name)));
 }
 
 /// Returns a case that a correct program has to pass: [`uncut`], and with the operator's steps that it lacks.
 pub(crate) fn completed(scenario: &dyn Scenario, case: &Trial) -> Trial {
     let mut case = uncut(scenario, case).unwrap_or_else(|| case.clone());
     let drawn = execute::plan(scenario, case.seed).unwrap_or_default();
-    let mut present = Vec::from_iter(case.plan.schedule().faults.iter().filter_map(operator_step));
-    let latest = case
-        .plan
-        .schedule()
-        .heal_time()
-        .unwrap_or(case.plan.schedule().end)
-        .max(warm_up(scenario).unwrap_or(0));
-    for timed in drawn.schedule().faults.iter().filter(|_| scenario.executor().is_some()) {
+    let mut present = Vec::from_iter(case.plan.schedule.faults.iter().filter_map(operator_step));
+    let latest =
+        case.plan.schedule.heal_time().unwrap_or(case.plan.schedule.end).max(warm_up(scenario).unwrap_or(0));
+    for timed in drawn.schedule.faults.iter().filter(|_| scenario.executor().is_some()) {
         let Some(step) = operator_step(timed) else { continue };
         if let Some(index) = present.iter().position(|own| *own == step) {
             present.swap_remove(index);
             continue;
         }
-        let faults = &mut case.plan.schedule_mut().faults;
+        let faults = &mut case.plan.schedule.faults;
         let place = faults.iter().position(|own| own.fault == Fault::Heal).unwrap_or(faults.len());
-        faults.insert(place, TimedFault { at: timed.at.min(latest), fault: timed.fault.clone() });
+        faults.insert(place, Timed { at: timed.at.min(latest), fault: timed.fault.clone() });
         adopt_operator_numbers(scenario, &mut case.plan, &drawn);
     }
     case
 }
 
-fn sampled_plans(scenario: &dyn Scenario) -> impl Iterator<Item = RunPlan> {
+fn sampled_plans(scenario: &dyn Scenario) -> impl Iterator<Item = Plan> {
     (0..SAMPLED_PLANS).filter_map(move |seed| execute::plan(scenario, seed).ok())
 }
 
 /// Returns a case whose numbers lie between those that the scenario uses now, and that has its new parameters.
 pub(crate) fn clamped(scenario: &dyn Scenario, mut case: Trial) -> Trial {
-    let usual = Vec::from_iter(
-        sampled_plans(scenario).map(|plan| plan.numbers().clone()).chain([calm_numbers(scenario)]),
-    );
+    let usual =
+        Vec::from_iter(sampled_plans(scenario).map(|plan| plan.workload.clone()).chain([scenario.calm()]));
     let drawn = execute::plan(scenario, case.seed).unwrap_or_default();
-    for (name, value) in drawn.numbers().iter().filter(|(name, _)| matches!(name, PlanKey::Parameter(_))) {
-        case.plan.numbers_mut().entry(name.clone()).or_insert(*value);
+    for (name, value) in drawn.workload.iter().filter(|(name, _)| matches!(name, PlanKey::Parameter(_))) {
+        case.plan.workload.entry(name.clone()).or_insert(*value);
     }
-    for (name, value) in case.plan.numbers_mut() {
+    for (name, value) in &mut case.plan.workload {
         let values = usual.iter().filter_map(|workload| workload.get(name).copied());
         *value = (*value).clamp(values.clone().min().unwrap_or(0), values.max().unwrap_or(u64::MAX));
     }
@@ -106,23 +100,23 @@ pub(crate) fn clamped(scenario: &dyn Scenario, mut case: Trial) -> Trial {
 /// draws of another seed from there. Without a time, they share only its settings.
 pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>, number: u64) -> PooledRun {
     let seed = KeyedDraws::of(case.seed, BRANCHES).bits(number);
-    let (mut plan, heal) = (case.plan.clone(), case.plan.schedule().heal_time());
-    let is_redrawn = |timed: &TimedFault| Some(timed.at) > after && heal.is_none_or(|heal| timed.at < heal);
+    let (mut plan, heal) = (case.plan.clone(), case.plan.schedule.heal_time());
+    let is_redrawn = |timed: &Timed| Some(timed.at) > after && heal.is_none_or(|heal| timed.at < heal);
     let run_of = |plan| match after {
         Some(after) => (Trial { seed: case.seed, plan }, Some(Branch::new(after, seed))),
         None => (Trial { seed, plan }, None),
     };
     // Triggers draw their faults during the run. Their plan counts as a setting, or their start would seem to be the cause.
-    if plan.schedule().has_triggers() {
+    if plan.schedule.has_triggers() {
         return run_of(plan);
     }
-    plan.schedule_mut().faults.retain(|timed| !is_redrawn(timed));
+    plan.schedule.faults.retain(|timed| !is_redrawn(timed));
 
-    let mut donor = execute::plan(scenario, seed).unwrap_or_default().into_schedule();
-    let (donor_heal, mut alone) = (donor.heal_time(), plan.schedule().clone());
+    let mut donor = execute::plan(scenario, seed).unwrap_or_default().schedule;
+    let (donor_heal, mut alone) = (donor.heal_time(), plan.schedule.clone());
     alone.faults = triggers_after(&donor, after);
     if alone.check().is_ok() {
-        plan.schedule_mut().faults.append(&mut alone.faults);
+        plan.schedule.faults.append(&mut alone.faults);
     }
     donor.remove_triggers();
     for mut timed in donor.faults.into_iter().filter(|timed| timed.fault != Fault::Heal) {
@@ -134,21 +128,21 @@ pub(crate) fn branch(scenario: &dyn Scenario, case: &Trial, after: Option<Nanos>
         alone.faults = vec![timed.clone()];
         if is_redrawn(&timed) && alone.check().is_ok() {
             // It is appended, so that the faults which have struck keep their numbers. The world orders them by time.
-            plan.schedule_mut().faults.push(timed);
+            plan.schedule.faults.push(timed);
         }
     }
     run_of(plan)
 }
 
 /// Returns the rules of triggers of a schedule, cut so that they begin after a time.
-fn triggers_after(schedule: &RunSchedule, after: Option<Nanos>) -> Vec<TimedFault> {
-    let cut = |TimedFault { at: former, mut fault }| {
+fn triggers_after(schedule: &Schedule, after: Option<Nanos>) -> Vec<Timed> {
+    let cut = |Timed { at: former, mut fault }| {
         let at = after.map_or(0, |after| after + 1).max(former);
         let rule = fault.triggers_mut()?;
         rule.lasts = rule.lasts.checked_sub(at - former)?;
         // The earlier faults of the branch have to keep their numbers.
         rule.limit_numbers.clear();
-        Some(TimedFault { at, fault })
+        Some(Timed { at, fault })
     };
     schedule.faults.iter().cloned().filter_map(cut).collect()
 }
@@ -157,17 +151,17 @@ fn triggers_after(schedule: &RunSchedule, after: Option<Nanos>) -> Vec<TimedFaul
 pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Trial {
     let draws = KeyedDraws::of(case.seed, SHIFTS).part(number);
     // Other draws already move the faults of triggers.
-    let has_triggers = case.plan.schedule().has_triggers();
+    let has_triggers = case.plan.schedule.has_triggers();
     let is_prescribed = has_triggers || (scenario.executor().is_some() && warm_up(scenario).is_none());
     let (keeps_times, keeps_draws) = (is_prescribed || number % 4 == 1, number % 4 == 2);
     let mut plan = case.plan.clone();
-    let end = plan.schedule().heal_time().unwrap_or(plan.schedule().end);
+    let end = plan.schedule.heal_time().unwrap_or(plan.schedule.end);
     let halvings = draws.between(0, 1, SCALES);
     // No seed has a fault during the warm-up, so a correct program need not survive one.
     let start = warm_up(scenario).unwrap_or(0).max(1);
     let mut earliest = start;
     for timed in
-        plan.schedule_mut().faults.iter_mut().filter(|timed| !keeps_times && (start..end).contains(&timed.at))
+        plan.schedule.faults.iter_mut().filter(|timed| !keeps_times && (start..end).contains(&timed.at))
     {
         // Keyed by the time, so that simultaneous faults stay simultaneous.
         let reach = timed.at >> halvings;
@@ -176,7 +170,7 @@ pub(crate) fn nearby(scenario: &dyn Scenario, case: &Trial, number: u64) -> Tria
         earliest = timed.at;
     }
     let seed = if keeps_draws && plan != case.plan { case.seed } else { draws.bits(1) };
-    extend_deadlines(plan.schedule_mut());
+    extend_deadlines(&mut plan.schedule);
     Trial { seed, plan }
 }
 
@@ -188,7 +182,7 @@ pub(crate) fn warm_up(scenario: &dyn Scenario) -> Option<Nanos> {
 /// Returns the same plan with other draws.
 pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
     let mut plan = case.plan.clone();
-    extend_deadlines(plan.schedule_mut());
+    extend_deadlines(&mut plan.schedule);
     Trial { seed: KeyedDraws::of(case.seed, REDRAWS).bits(number) >> 32, plan }
 }
 
@@ -200,62 +194,62 @@ pub(crate) fn redrawn(case: &Trial, number: u64) -> Trial {
 pub(crate) fn shifted(scenario: &dyn Scenario, case: &Trial, number: u64) -> Option<Trial> {
     let start = warm_up(scenario)?;
     let Trial { seed, mut plan } = redrawn(case, number);
-    if plan.schedule().has_triggers() {
+    if plan.schedule.has_triggers() {
         // Other draws already move their faults.
         return Some(Trial { seed, plan });
     }
     let mut drawn = execute::plan(scenario, seed).ok()?;
     if !SuiteTest::selected_by(&plan).is_empty() {
         // The time of the faults is that of the test, and the new seed draws another.
-        drawn.schedule_mut().clone_from(plan.schedule());
+        drawn.schedule.clone_from(&plan.schedule);
     }
-    let heal = drawn.schedule().heal_time().unwrap_or(drawn.schedule().end);
+    let heal = drawn.schedule.heal_time().unwrap_or(drawn.schedule.end);
     let length = heal.checked_sub(start).filter(|length| *length > 0)?;
     let offset = KeyedDraws::of(case.seed, OFFSETS).between(number, 0, length - 1);
 
-    let own_heal = plan.schedule().heal_time().unwrap_or(Nanos::MAX);
+    let own_heal = plan.schedule.heal_time().unwrap_or(Nanos::MAX);
     let mut faults = Vec::new();
-    plan.schedule_mut().faults.retain(|timed| operator_step(timed).is_none());
-    for TimedFault { at, fault } in std::mem::take(&mut plan.schedule_mut().faults) {
+    plan.schedule.faults.retain(|timed| operator_step(timed).is_none());
+    for Timed { at, fault } in std::mem::take(&mut plan.schedule.faults) {
         // Faults that wrap around could strike within a quiet stretch. The heal demands the same recovery.
         let is_quiet =
             fault.strike().is_some_and(|strike| matches!(strike.effect, StrikeEffect::Quiet { .. }));
         let at = if fault == Fault::Heal || is_quiet {
             continue;
-        } else if at == 0 && (fault.is_command() || fault.plain().is_none()) {
+        } else if at == 0 && (fault.is_command() || !fault.is_plain()) {
             // A listed thread switch is counted from the start and fits only its own run, so switches are drawn again.
             let is_test = |key: &PlanKey| key.test().is_some();
-            plan.numbers_mut().retain(|name, _| is_test(name));
-            plan.numbers_mut().extend(drawn.numbers().clone().into_iter().filter(|(name, _)| !is_test(name)));
+            plan.workload.retain(|name, _| is_test(name));
+            plan.workload.extend(drawn.workload.clone().into_iter().filter(|(name, _)| !is_test(name)));
             continue;
         } else if at >= own_heal {
             heal + (at - own_heal)
-        } else if let Some(lasts) = fault.plain().and_then(Fault::lasts).filter(|lasts| *lasts > length / 2) {
+        } else if let Some(lasts) = fault.lasts().filter(|lasts| *lasts > length / 2) {
             // It is a condition of most of the run, and stays one.
             start + (at + offset) % length.saturating_sub(lasts).max(1)
         } else {
             start + (at + offset) % length
         };
-        faults.push(TimedFault::new(at, fault));
+        faults.push(Timed::new(at, fault));
     }
     stretch(scenario, &mut faults, STRETCHES[number as usize % STRETCHES.len()], heal);
-    if drawn.schedule().faults.iter().any(|timed| operator_step(timed).is_some()) {
+    if drawn.schedule.faults.iter().any(|timed| operator_step(timed).is_some()) {
         adopt_operator_numbers(scenario, &mut plan, &drawn);
     }
-    let is_kept = |timed: &&TimedFault| timed.fault == Fault::Heal || operator_step(timed).is_some();
-    faults.extend(drawn.schedule().faults.iter().filter(is_kept).cloned());
+    let is_kept = |timed: &&Timed| timed.fault == Fault::Heal || operator_step(timed).is_some();
+    faults.extend(drawn.schedule.faults.iter().filter(is_kept).cloned());
     faults.shared_sort_by_key(|timed| timed.at);
-    plan.schedule_mut().faults = faults;
-    plan.schedule_mut().end = drawn.schedule().end;
-    postpone_heal(plan.schedule_mut(), heal, length / 2);
+    plan.schedule.faults = faults;
+    plan.schedule.end = drawn.schedule.end;
+    postpone_heal(&mut plan.schedule, heal, length / 2);
     // A gap among the numbers would end a measurement.
-    Some(Trial { seed, plan: if plan.schedule().check().is_ok() { plan } else { drawn } })
+    Some(Trial { seed, plan: if plan.schedule.check().is_ok() { plan } else { drawn } })
 }
 
 /// Leaves this `margin` between the last shutdown and the heal, as seeds do. No heal ends a shutdown, so a late one would
 /// use up the time for the recovery.
-fn postpone_heal(schedule: &mut RunSchedule, heal: Nanos, margin: Nanos) {
-    let is_shutdown = |timed: &&TimedFault| timed.fault.program() == Some(&ProgramFault::Terminate);
+fn postpone_heal(schedule: &mut Schedule, heal: Nanos, margin: Nanos) {
+    let is_shutdown = |timed: &&Timed| timed.fault.program() == Some(&ProgramFault::Terminate);
     let last = schedule.faults.iter().filter(is_shutdown).map(|timed| timed.at).max();
     let delay = last.map_or(0, |at| (at + margin).saturating_sub(heal));
     schedule.faults.iter_mut().filter(|timed| timed.at >= heal).for_each(|timed| timed.at += delay);
@@ -263,15 +257,14 @@ fn postpone_heal(schedule: &mut RunSchedule, heal: Nanos, margin: Nanos) {
 }
 
 /// Lengthens outages, but not beyond the heal, or beyond what the scenario draws: a correct program may rely on that.
-fn stretch(scenario: &dyn Scenario, faults: &mut [TimedFault], factor: u64, heal: Nanos) {
+fn stretch(scenario: &dyn Scenario, faults: &mut [Timed], factor: u64, heal: Nanos) {
     if factor == 1 || faults.iter_mut().all(|timed| outage(&mut timed.fault).is_none()) {
         return;
     }
     let plans = sampled_plans(scenario);
-    let mut drawn =
-        Vec::from_iter(plans.flat_map(|plan| plan.into_schedule().faults).map(|timed| timed.fault));
-    let class = |fault: &RunFault| (fault.plain().map(std::mem::discriminant), fault.target());
-    for TimedFault { at, fault } in faults {
+    let mut drawn = Vec::from_iter(plans.flat_map(|plan| plan.schedule.faults).map(|timed| timed.fault));
+    let class = |fault: &Fault| (fault.is_plain().then(|| std::mem::discriminant(fault)), fault.target());
+    for Timed { at, fault } in faults {
         let similar = drawn.iter_mut().filter(|other| class(other) == class(fault));
         let longest = similar.filter_map(|other| outage(other).copied()).max().unwrap_or(0);
         if let Some(lasts) = outage(fault) {
@@ -280,12 +273,8 @@ fn stretch(scenario: &dyn Scenario, faults: &mut [TimedFault], factor: u64, heal
     }
 }
 
-fn outage(fault: &mut RunFault) -> Option<&mut Nanos> {
-    plain_outage(fault.plain_mut()?)
-}
-
 /// Returns how long a fault makes a node or a link unavailable.
-pub(super) fn plain_outage(fault: &mut Fault) -> Option<&mut Nanos> {
+pub(super) fn outage(fault: &mut Fault) -> Option<&mut Nanos> {
     match fault {
         Fault::Pause { lasts, .. }
         | Fault::Isolate { lasts, .. }

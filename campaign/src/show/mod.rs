@@ -42,10 +42,10 @@ use crate::store::bundle;
 use crate::store::target;
 use picture::{MOST_RECORDS, Picture, PictureUse, RunResults};
 use seedfast_boundary::ObservationKind;
-use seedfast_sim::__private::{DiagnosedRun, PlanRun, RunPlan, STORM, StateChange, with_state_changes};
-use seedfast_sim::explanation::Explanation;
+use seedfast_sim::__private::{STORM, StateChange, with_state_changes};
+use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::{EventKind, Memory};
-use seedfast_sim::{Nanos, NoTrace, Outcome, RunOutput, Scenario, World};
+use seedfast_sim::{Nanos, NoTrace, Outcome, Plan, RunOutput, RunRequest, Scenario, World};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -178,13 +178,13 @@ pub(crate) fn draw_guarded(
 fn draw(
     scenario: &'static dyn Scenario,
     seed: u64,
-    plan: &RunPlan,
+    plan: &Plan,
     kind: Option<FailureKind>,
     most: usize,
     purpose: PictureUse,
 ) -> Result<Drawing, UserError> {
     let mut memory = Memory::default();
-    let request = PlanRun { events: true, history: true, ..PlanRun::whole(seed, plan) };
+    let request = RunRequest { events: true, history: true, ..RunRequest::whole(seed, plan) };
     let mut world = World::new();
     let mut run = |world: &mut World| execute::run_described(world, scenario, request, &mut memory);
     let (described, state_changes) = match purpose {
@@ -215,7 +215,7 @@ fn draw(
     let picture =
         Picture::around(&ran, most, Some(total).filter(|_| purpose == PictureUse::Timeline), focus, purpose);
     let mut operations = operations::of_history(&history);
-    let mut explanation = explain::explain(scenario, DiagnosedRun::of(request), &mut NoTrace)?
+    let mut explanation = explain::explain(scenario, ExplanationRequest::of(request), &mut NoTrace)?
         .filter(|explanation| explanation.trace_hash == outcome.trace_hash);
     if let Some(explanation) = &mut explanation {
         if let Some(kind) = kind {
@@ -272,7 +272,7 @@ fn last_news(trace: &[u8], state_changes: &[StateChange]) -> usize {
 pub(crate) fn head(
     scenario: &dyn Scenario,
     seed: u64,
-    plan: &RunPlan,
+    plan: &Plan,
     outcome: &Outcome,
     at_end: bool,
 ) -> Value {
@@ -310,6 +310,6 @@ pub(crate) fn head(
         "delivered": outcome.delivered,
         "effects": outcome.effects,
         "broken": broken,
-        "latencyMax": plan.schedule().network.latency_max,
+        "latencyMax": plan.schedule.network.latency_max,
     })
 }

@@ -8,9 +8,9 @@ use super::{columns, spans};
 use crate::explain::faults::{self, FaultWording, InjectedFault};
 use crate::run::events::{Descriptions, EventFormatter, Submissions, named_message};
 use seedfast_boundary::__private::IDLE_MARK;
-use seedfast_sim::__private::{BTreeMap, RunPlan};
+use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
-use seedfast_sim::{Broken, Nanos, Scenario, WALL_EPOCH};
+use seedfast_sim::{Broken, Nanos, Plan, Scenario, WALL_EPOCH};
 use serde::Serialize;
 
 /// The results of one run from which a picture is made.
@@ -19,7 +19,7 @@ pub(crate) struct RunResults<'a> {
     pub(crate) trace: &'a [u8],
     /// The scene's protocol trace.
     pub(crate) lines: &'a str,
-    pub(crate) plan: &'a RunPlan,
+    pub(crate) plan: &'a Plan,
     pub(crate) words: &'a Descriptions,
     pub(crate) broken: Option<&'a Broken>,
     /// Whether the run was judged broken only after it had ended, so that no single record broke it.
@@ -164,13 +164,13 @@ impl Picture {
     }
 
     fn add_faults(&mut self, ran: &RunResults<'_>) {
-        let mut wording = FaultWording::new(ran.scenario, ran.plan.schedule());
+        let mut wording = FaultWording::new(ran.scenario, &ran.plan.schedule);
         for (class, name) in columns::kinds(self) {
             if let Class::Kind(number) = class {
                 wording.message_names.push((number, name));
             }
         }
-        self.faults = faults::injected(ran.plan.schedule(), ran.trace, &wording);
+        self.faults = faults::injected(&ran.plan.schedule, ran.trace, &wording);
         for fault in &self.faults {
             let Some(number) = self.record_of(fault.event) else { continue };
             let record = &mut self.records[number];

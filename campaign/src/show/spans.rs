@@ -1,7 +1,6 @@
 //! Faults as the bars of a picture.
 
 use crate::explain::faults::{FaultCourse, InjectedFault};
-use seedfast_sim::__private::RunFault;
 use seedfast_sim::{Fault, Nanos};
 use serde_json::{Value, json};
 
@@ -10,8 +9,8 @@ pub(super) fn span(fault: &InjectedFault, end: Nanos) -> Value {
     let (kind, groups) = match (&fault.what, fault.course) {
         (_, FaultCourse::Crash) => ("crash", None),
         (_, FaultCourse::Heal) => ("heal", None),
-        (RunFault::Plain(Fault::Partition { groups, .. }), _) => ("partition", Some(groups)),
-        (RunFault::Plain(Fault::Pause { .. }), _) => ("pause", None),
+        (Fault::Partition { groups, .. }, _) => ("partition", Some(groups)),
+        (Fault::Pause { .. }, _) => ("pause", None),
         _ => ("fault", None),
     };
     json!({

@@ -7,9 +7,8 @@ use super::record::WORLD;
 use super::{columns, draw};
 use crate::run::events::Descriptions;
 use crate::run::execute;
-use seedfast_sim::__private::{PlanRun, RunPlan, TimedFault};
 use seedfast_sim::trace::{Actor, Event, EventKind, Memory, NoTrace, TraceReader, TurnCause};
-use seedfast_sim::{Cut, Fault, Loss, Scenario, Target, World};
+use seedfast_sim::{Cut, Fault, Loss, Plan, RunRequest, Scenario, Target, Timed, World};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,11 +23,11 @@ fn scenario(name: &str) -> &'static dyn Scenario {
 
 fn example(name: &str, seed: u64, most: usize) -> Example {
     let scenario = scenario(name);
-    let plan: RunPlan = scenario.plan_typed(seed);
+    let plan: Plan = scenario.plan(seed);
     let mut scene = execute::scene(scenario, seed, &plan).expect("a valid plan");
     scene.collect_events();
     let mut memory = Memory::default();
-    let outcome = World::new().run(seed, &plan.schedule().released(), &mut *scene, &mut memory);
+    let outcome = World::new().run(seed, &&plan.schedule, &mut *scene, &mut memory);
     let lines = scene.events();
     let words = Descriptions::of(scenario, seed, &plan);
     let picture = Picture::of(
@@ -258,7 +257,7 @@ fn a_picture_can_be_drawn_from_the_last_records_only() {
 #[test]
 fn a_page_is_reproducible_and_small() {
     let scenario = scenario("everything");
-    let plan = scenario.plan_typed(5);
+    let plan = scenario.plan(5);
     let [first, second] = [(); 2].map(|()| {
         draw(scenario, 5, &plan, None, usize::MAX, super::PictureUse::Page)
             .expect("it can be drawn")
@@ -273,12 +272,12 @@ fn a_verdict_at_the_end_belongs_to_no_record() {
     let scenario = scenario("toy-double-vote");
     let seed = (0..200).find(|seed| {
         let outcome =
-            execute::execute(&mut World::new(), scenario, *seed, &scenario.plan_typed(*seed), &mut NoTrace);
+            execute::execute(&mut World::new(), scenario, *seed, &scenario.plan(*seed), &mut NoTrace);
         outcome.expect("a valid plan").broken.is_some()
     });
     let seed = seed.expect("the planted bug shows within 200 seeds");
-    let (plan, mut trace) = (scenario.plan_typed(seed), Memory::default());
-    let ran = execute::run(&mut World::new(), scenario, PlanRun::whole(seed, &plan), &mut trace);
+    let (plan, mut trace) = (scenario.plan(seed), Memory::default());
+    let ran = execute::run(&mut World::new(), scenario, RunRequest::whole(seed, &plan), &mut trace);
     assert_eq!(ran.map(|ran| ran.is_judged_at_end), Ok(false));
     let picture = example("toy-double-vote", seed, usize::MAX).picture;
     let broke = picture.broke.expect("it broke in a record");
@@ -297,9 +296,9 @@ fn a_power_loss_is_marked_and_a_window_omits_one_without_effect() {
         restart_after: Some(2_000_000),
     };
     let scenario = scenario("toy");
-    let mut plan = scenario.plan_typed(1);
+    let mut plan = scenario.plan(1);
     // A node writes only its vote, early in the run.
-    plan.schedule_mut().faults = [1, 200_000_000].map(|at| TimedFault::new(at, fault.clone())).into();
+    plan.schedule.faults = [1, 200_000_000].map(|at| Timed::new(at, fault.clone())).into();
     let drawing =
         draw(scenario, 1, &plan, None, usize::MAX, super::PictureUse::Page).expect("it can be drawn");
     assert_eq!(drawing.faults().len(), 2);

@@ -3,9 +3,9 @@
 
 use crate::store::bundle::SavedVerdict;
 use seedfast_boundary::Duration;
-use seedfast_sim::__private::{FaultDescription, PlanNumbers, RunFault, RunSchedule, each_size};
+use seedfast_sim::__private::{FaultDescription, PlanNumbers, each_size};
 use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
+use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Schedule, Target};
 use twox_hash::XxHash3_128;
 
 pub(crate) use crate::run::trial::Trial;
@@ -19,7 +19,7 @@ impl Trial {
 
     /// Number of faults after the first heal, the heal not counted.
     fn late(&self) -> usize {
-        let faults = &self.plan.schedule().faults;
+        let faults = &self.plan.schedule.faults;
         let heal = faults.iter().filter(|timed| timed.fault == Fault::Heal).map(|timed| timed.at).min();
         heal.map_or(0, |heal| {
             faults.iter().filter(|timed| timed.fault != Fault::Heal && timed.at >= heal).count()
@@ -29,7 +29,7 @@ impl Trial {
     /// Whether this case may replace `other`: the world can execute it, and no more faults strike after a heal than
     /// before. (Judges that require a cluster to recover measure from the heal.)
     pub(crate) fn may_follow(&self, other: &Trial) -> bool {
-        self.late() <= other.late() && self.plan.schedule().check().is_ok()
+        self.late() <= other.late() && self.plan.schedule.check().is_ok()
     }
 }
 
@@ -101,7 +101,7 @@ pub(crate) fn digits(number: u64) -> u32 {
 /// Returns the cost of `case` for a scenario whose calm workload is `calm`.
 pub(crate) fn cost(case: &Trial, calm: &PlanNumbers) -> Cost {
     // What happens after a halt or a panic is the scenario's decision, which shrinking leaves alone.
-    let RunSchedule {
+    let Schedule {
         nodes,
         clients,
         end,
@@ -114,7 +114,7 @@ pub(crate) fn cost(case: &Trial, calm: &PlanNumbers) -> Cost {
         faults,
         restart_halted_after: _,
         halt_on_panic: _,
-    } = case.plan.schedule();
+    } = &case.plan.schedule;
     let endpoints = u64::from(*nodes) + u64::from(*clients);
     let mut cost = Cost {
         faults: faults.len(),
@@ -124,7 +124,7 @@ pub(crate) fn cost(case: &Trial, calm: &PlanNumbers) -> Cost {
         ..Cost::default()
     };
     cost.unlike += u64::from(rdma.failure > 0) + u64::from(rdma.unflushed > 0);
-    for (name, value) in case.plan.numbers() {
+    for (name, value) in &case.plan.workload {
         let distance = value.abs_diff(calm.get(name).copied().unwrap_or_default());
         cost.unlike += u64::from(distance > 0);
         cost.work += u128::from(distance);
@@ -183,8 +183,8 @@ impl Cost {
         self.numbers(&[d.stall_max]);
     }
 
-    fn fault(&mut self, fault: &RunFault, endpoints: u64) {
-        if let RunFault::Plain(fault) = fault {
+    fn fault(&mut self, fault: &Fault, endpoints: u64) {
+        if fault.is_plain() {
             return self.plain_fault(fault, endpoints);
         }
         self.kinds += USUAL_RANK + u64::from(fault.target() == Some(Target::Focus));
@@ -257,6 +257,8 @@ pub(super) fn strike_sizes(strike: &PlannedStrike) -> Vec<u64> {
 const USUAL_RANK: u64 = 3;
 
 /// Returns how complex a fault is to understand.
+// `Fault` is non-exhaustive, so this lint takes the place of the compiler's demand for a rank.
+#[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) fn rank(fault: &Fault) -> u64 {
     let kind = match fault {
         Fault::Heal => 0,
@@ -285,12 +287,16 @@ pub(crate) fn rank(fault: &Fault) -> u64 {
         | Fault::LoseWrite { .. }
         | Fault::Misdirect { .. }
         | Fault::DiskFull { .. }
-        | Fault::Rot { .. } => USUAL_RANK,
+        | Fault::Rot { .. }
+        | Fault::Strike(_)
+        | Fault::Deviation { .. }
+        | Fault::Program { .. } => USUAL_RANK,
         Fault::Impair { lasts, .. } => 3 + u64::from(lasts.is_some()),
         Fault::Unreadable { lasts, .. } => 3 + u64::from(lasts.is_some()),
         Fault::Partition { .. } => 5,
         Fault::Degrade { .. } | Fault::DiskDegrade { .. } => 6,
         Fault::LoseDevices { restart_after, .. } => 6 + u64::from(restart_after.is_some()),
+        _ => USUAL_RANK,
     };
     kind + u64::from(fault.target() == Some(Target::Focus))
 }
@@ -303,7 +309,8 @@ pub(crate) fn time(nanos: Nanos) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::__private::{PlanKey, RunPlan, TimedFault};
+    use seedfast_sim::__private::PlanKey;
+    use seedfast_sim::{Plan, Timed};
 
     #[test]
     fn trailing_zeros_are_not_counted_as_digits() {
@@ -314,27 +321,22 @@ mod tests {
 
     #[test]
     fn simpler_cases_cost_less() {
-        let schedule = RunSchedule {
-            nodes: 3,
-            end: 1,
-            network: CALM_NETWORK,
-            disk: calm_disk(),
-            ..RunSchedule::default()
-        };
-        let plan = RunPlan::new(schedule, PlanNumbers::new());
+        let schedule =
+            Schedule { nodes: 3, end: 1, network: CALM_NETWORK, disk: calm_disk(), ..Schedule::default() };
+        let plan = Plan::new(schedule, PlanNumbers::new());
         let case = Trial { seed: 1, plan };
         let calm = PlanNumbers::new();
         let base = cost(&case, &calm);
         assert_eq!(base.unlike, 0);
-        let changes: [fn(&mut RunPlan); 8] = [
-            |plan| plan.schedule_mut().nodes = 5,
-            |plan| plan.schedule_mut().network.loss = 1,
-            |plan| plan.schedule_mut().network.latency_max *= 2,
-            |plan| plan.schedule_mut().disk.write_min /= 2,
-            |plan| plan.schedule_mut().end = 7,
-            |plan| plan.schedule_mut().clocks = vec![seedfast_sim::Clock { drift: -1, ..Default::default() }],
+        let changes: [fn(&mut Plan); 8] = [
+            |plan| plan.schedule.nodes = 5,
+            |plan| plan.schedule.network.loss = 1,
+            |plan| plan.schedule.network.latency_max *= 2,
+            |plan| plan.schedule.disk.write_min /= 2,
+            |plan| plan.schedule.end = 7,
+            |plan| plan.schedule.clocks = vec![seedfast_sim::Clock { drift: -1, ..Default::default() }],
             |plan| plan.set(PlanKey::named("commands"), 1),
-            |plan| plan.schedule_mut().faults.push(TimedFault::new(0, Fault::Heal)),
+            |plan| plan.schedule.faults.push(Timed::new(0, Fault::Heal)),
         ];
         for (number, change) in changes.into_iter().enumerate() {
             let mut worse = case.clone();

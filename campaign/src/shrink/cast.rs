@@ -1,21 +1,20 @@
 //! Generates plans with fewer nodes and fewer clients.
 
-use seedfast_sim::__private::{RunFault, RunPlan, RunSchedule};
-use seedfast_sim::Fault;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{Fault, Plan, Schedule};
 
 /// The largest cluster for which the removal of every pair of nodes is tried.
 const PAIRS: u8 = 9;
 
 /// Returns the number of nodes, which is below that of the schedule if some ids are vacant.
-pub(super) fn node_count(plan: &RunPlan) -> u8 {
-    plan.schedule().nodes - plan.vacant_ids().len() as u8
+pub(super) fn node_count(plan: &Plan) -> u8 {
+    plan.schedule.nodes - plan.vacant_ids().len() as u8
 }
 
 /// Returns the plan for every smaller cluster that is worth a try: without any two nodes (which makes the majority
 /// smaller), and without any one.
-pub(crate) fn without_nodes(plan: &RunPlan) -> Vec<RunPlan> {
-    let nodes = plan.schedule().nodes;
+pub(crate) fn without_nodes(plan: &Plan) -> Vec<Plan> {
+    let nodes = plan.schedule.nodes;
     let mut found = without_vacant_ids(plan);
     if (4..=PAIRS).contains(&nodes) {
         for first in 0..nodes {
@@ -32,7 +31,7 @@ pub(crate) fn without_nodes(plan: &RunPlan) -> Vec<RunPlan> {
 }
 
 /// Returns the plans without all vacant ids, and without the highest half of them, a quarter, and so on.
-fn without_vacant_ids(plan: &RunPlan) -> Vec<RunPlan> {
+fn without_vacant_ids(plan: &Plan) -> Vec<Plan> {
     let vacant: Vec<u8> = plan.vacant_ids().iter().map(|id| id.0).collect();
     let counts = std::iter::successors(Some(vacant.len()), |count| Some(count / 2));
     let without =
@@ -41,10 +40,10 @@ fn without_vacant_ids(plan: &RunPlan) -> Vec<RunPlan> {
 }
 
 /// Returns the plan without one node. The node's faults are removed, and the nodes after it are renumbered.
-fn without_node(plan: &RunPlan, gone: u8) -> RunPlan {
+fn without_node(plan: &Plan, gone: u8) -> Plan {
     let mut plan = plan.clone();
     plan.remove_numbers_of(gone);
-    let schedule = plan.schedule_mut();
+    let schedule = &mut plan.schedule;
     schedule.nodes -= 1;
     if usize::from(gone) < schedule.clocks.len() {
         schedule.clocks.remove(usize::from(gone));
@@ -55,34 +54,34 @@ fn without_node(plan: &RunPlan, gone: u8) -> RunPlan {
 }
 
 /// Removes endpoints from a fault and renumbers the others. Returns whether anything of the fault is left.
-fn keep(fault: &mut RunFault, is_gone: &dyn Fn(u8) -> bool, rename: &dyn Fn(&mut u8)) -> bool {
+fn keep(fault: &mut Fault, is_gone: &dyn Fn(u8) -> bool, rename: &dyn Fn(&mut u8)) -> bool {
     if let Some(rule) = fault.triggers_mut() {
-        rule.limits.retain(|limit| keep(&mut limit.clone().into(), is_gone, rename));
+        rule.limits.retain(|limit| keep(&mut limit.clone(), is_gone, rename));
     }
-    if let RunFault::Plain(Fault::Partition { groups, .. }) = fault {
+    if let Fault::Partition { groups, .. } = fault {
         for group in groups.iter_mut() {
             group.retain(|member| !is_gone(*member));
         }
         groups.retain(|group| !group.is_empty());
     }
     let mut names_gone = false;
-    fault.each_endpoint(&mut |endpoint| names_gone |= is_gone(*endpoint));
-    fault.each_endpoint(&mut |endpoint| rename(endpoint));
+    fault.each_endpoint(|endpoint| names_gone |= is_gone(*endpoint));
+    fault.each_endpoint(|endpoint| rename(endpoint));
     !names_gone
 }
 
 /// Returns the plans with fewer clients, the fewest first.
-pub(crate) fn without_clients(plan: &RunPlan) -> Vec<RunPlan> {
-    let RunSchedule { nodes, clients, .. } = *plan.schedule();
+pub(crate) fn without_clients(plan: &Plan) -> Vec<Plan> {
+    let Schedule { nodes, clients, .. } = plan.schedule;
     let mut counts = vec![0, 1, 2, clients / 2, clients.saturating_sub(1)];
     counts.retain(|fewer| *fewer < clients);
     counts.shared_sort();
     counts.dedup();
     let smaller = |fewer| {
         let mut plan = plan.clone();
-        plan.schedule_mut().clients = fewer;
+        plan.schedule.clients = fewer;
         let is_gone = |endpoint| endpoint >= nodes + fewer;
-        plan.schedule_mut().faults.retain_mut(|timed| keep(&mut timed.fault, &is_gone, &|_| ()));
+        plan.schedule.faults.retain_mut(|timed| keep(&mut timed.fault, &is_gone, &|_| ()));
         plan
     };
     counts.into_iter().map(smaller).collect()
@@ -91,14 +90,13 @@ pub(crate) fn without_clients(plan: &RunPlan) -> Vec<RunPlan> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::__private::TimedFault;
-    use seedfast_sim::{Clock, Impairment, Target};
+    use seedfast_sim::{Clock, Impairment, Target, Timed};
 
-    fn plan(faults: Vec<Fault>) -> RunPlan {
+    fn plan(faults: Vec<Fault>) -> Plan {
         let clocks = (0..5).map(|drift| Clock { drift, ..Clock::default() }).collect();
-        let faults = faults.into_iter().map(|fault| TimedFault::new(1, fault)).collect();
-        let schedule = RunSchedule { nodes: 5, clients: 2, end: 9, clocks, faults, ..RunSchedule::default() };
-        RunPlan::new(schedule, Default::default())
+        let faults = faults.into_iter().map(|fault| Timed::new(1, fault)).collect();
+        let schedule = Schedule { nodes: 5, clients: 2, end: 9, clocks, faults, ..Schedule::default() };
+        Plan::new(schedule, Default::default())
     }
 
     fn cut_off(node: u8, from: u8) -> Fault {
@@ -117,8 +115,8 @@ mod tests {
             cut_off(0, 1),
             cut_off(0, 3),
         ]);
-        let smaller = without_node(&plan, 1).into_schedule();
-        let faults: Vec<RunFault> = smaller.faults.into_iter().map(|timed| timed.fault).collect();
+        let smaller = without_node(&plan, 1).schedule;
+        let faults: Vec<Fault> = smaller.faults.into_iter().map(|timed| timed.fault).collect();
         assert_eq!(
             faults,
             [
@@ -133,7 +131,7 @@ mod tests {
         assert_eq!(drifts, [0, 2, 3, 4]);
         let all = without_nodes(&plan);
         assert_eq!(all.len(), 10 + 5);
-        assert!(all[..10].iter().all(|plan| plan.schedule().nodes == 3 && plan.schedule().check().is_ok()));
+        assert!(all[..10].iter().all(|plan| plan.schedule.nodes == 3 && plan.schedule.check().is_ok()));
     }
 
     #[test]
@@ -142,7 +140,7 @@ mod tests {
             plan(vec![Fault::Sever { from: 0, to: 6, lasts: 1 }, Fault::Sever { from: 0, to: 5, lasts: 1 }]);
         let found = without_clients(&plan);
         let shapes: Vec<(u8, usize)> =
-            found.iter().map(|plan| (plan.schedule().clients, plan.schedule().faults.len())).collect();
+            found.iter().map(|plan| (plan.schedule.clients, plan.schedule.faults.len())).collect();
         assert_eq!(shapes, [(0, 0), (1, 1)]);
     }
 }

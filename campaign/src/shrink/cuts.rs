@@ -8,12 +8,11 @@ use super::case::{Trial, changed};
 use super::drawn;
 use super::search::{Search, SearchEffort, grace};
 use crate::base::user_error::UserError;
-use seedfast_sim::__private::{RunPlan, TimedFault};
-use seedfast_sim::{Fault, Scenario};
+use seedfast_sim::{Fault, Plan, Scenario, Timed};
 use std::collections::VecDeque;
 
 /// Chooses the faults that a step may remove.
-pub(super) type FaultFilter<'a> = &'a dyn Fn(&dyn Scenario, &TimedFault) -> bool;
+pub(super) type FaultFilter<'a> = &'a dyn Fn(&dyn Scenario, &Timed) -> bool;
 
 /// Without the heal, a run takes longer and its last judges never start.
 const SCHEDULED: FaultFilter<'_> = &|scenario, timed| timed.fault != Fault::Heal && !DRAWN(scenario, timed);
@@ -109,13 +108,13 @@ impl Search<'_> {
     }
 
     pub(super) fn count(&self, filter: FaultFilter<'_>) -> usize {
-        self.case.plan.schedule().faults.iter().filter(|timed| filter(self.scenario, timed)).count()
+        self.case.plan.schedule.faults.iter().filter(|timed| filter(self.scenario, timed)).count()
     }
 
-    pub(super) fn plan_with(&self, filter: FaultFilter<'_>, is_kept: &dyn Fn(usize) -> bool) -> RunPlan {
+    pub(super) fn plan_with(&self, filter: FaultFilter<'_>, is_kept: &dyn Fn(usize) -> bool) -> Plan {
         let mut verdicts = (0..).map(is_kept);
         changed(&self.case.plan, |plan| {
-            plan.schedule_mut()
+            plan.schedule
                 .faults
                 .retain(|timed| !filter(self.scenario, timed) || verdicts.next() == Some(true))
         })
@@ -124,7 +123,7 @@ impl Search<'_> {
     /// Lets an idle worker begin the run with which [`keep`](Self::keep) would begin.
     fn start_early(&mut self, filter: FaultFilter<'_>, is_kept: &dyn Fn(usize) -> bool) {
         let mut plan = self.plan_with(filter, is_kept);
-        plan.schedule_mut().end = grace(&self.case, &self.seen);
+        plan.schedule.end = grace(&self.case, &self.seen);
         let case = Trial { seed: self.case.seed, plan };
         if case.may_follow(&self.case) {
             self.lab.start_early(&case);
@@ -156,29 +155,27 @@ mod tests {
 
     /// Cuts `count` faults of which the failure needs those at some times. Returns the times that are left, and the cost in runs.
     fn cut(count: u64, needed: &'static [u64], jobs: usize) -> (Vec<u64>, u64) {
-        let times = |case: &Trial| Vec::from_iter(case.plan.schedule().faults.iter().map(|timed| timed.at));
+        let times = |case: &Trial| Vec::from_iter(case.plan.schedule.faults.iter().map(|timed| timed.at));
         let run = move |case: &Trial| {
             let broken = Broken {
                 violation: Violation { invariant: "I1".into(), what: "lost".into() },
                 at: 999,
                 event: 1,
             };
-            Outcome {
-                broken: needed.iter().all(|at| times(case).contains(at)).then_some(broken),
-                ..Outcome::default()
-            }
+            let mut outcome = Outcome::default();
+            outcome.broken = needed.iter().all(|at| times(case).contains(at)).then_some(broken);
+            outcome
         };
-        let mut case = Trial { seed: 0, plan: TOY.plan_typed(0) };
+        let mut case = Trial { seed: 0, plan: TOY.plan(0) };
         let fault =
             |at| if at > count { Fault::Heal } else { Fault::Freeze { target: Target::Node(0), lasts: 1 } };
-        case.plan.schedule_mut().faults = (1..=count + 1).map(|at| TimedFault::new(at, fault(at))).collect();
+        case.plan.schedule.faults = (1..=count + 1).map(|at| Timed::new(at, fault(at))).collect();
         let kind = FailureKind::of(&run(&case)).unwrap();
         let seen = same_failure(Ok(run(&case)), &kind).unwrap();
         let pool = RunPool::of(move |_, (case, _): &PooledRun| Ok(run(case)), jobs, Duration::MAX).unwrap();
         let mut lab = TrialRunner::new(pool, kind, jobs, Default::default());
         let mut tick = |_| ();
-        let mut search =
-            Search::new(&mut lab, &TOY, crate::compat::plans::calm_numbers(&TOY), case, seen, &mut tick);
+        let mut search = Search::new(&mut lab, &TOY, TOY.calm(), case, seen, &mut tick);
         if search.has_many_faults() { search.thin_out() } else { search.large_cuts() }.unwrap();
         (times(&search.case), lab.looked_at)
     }

@@ -11,6 +11,6 @@ pub(super) const MOST: usize = 256;
 /// Returns the same run as a case that lists its drawn faults, each with its description; `None` if it has none.
 pub(crate) fn listed(scenario: &dyn Scenario, case: &Trial) -> Result<Option<Trial>, UserError> {
     let Some(executor) = scenario.executor() else { return Ok(None) };
-    let plan = executor.list_drawn_faults_typed(case.seed, &case.plan).map_err(UserError::new)?;
+    let plan = executor.list_drawn_faults(case.seed, &case.plan).map_err(UserError::new)?;
     Ok(plan.map(|plan| Trial { seed: case.seed, plan }))
 }

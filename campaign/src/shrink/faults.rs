@@ -1,9 +1,9 @@
 //! Generates replacements for a fault: the same one with less effect, or another one that is easier to understand.
 
 use super::case::{CALM_NETWORK, changed};
-use seedfast_sim::__private::{FaultDescription, RunFault, RunSchedule};
+use seedfast_sim::__private::FaultDescription;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Atlas, Caches, Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
+use seedfast_sim::{Atlas, Caches, Cut, Disk, Fault, Loss, Nanos, Network, Place, Schedule, Target};
 
 /// A crash is tried after every number of outputs of a turn below this one.
 const OUTPUTS: u16 = 8;
@@ -11,20 +11,20 @@ const OUTPUTS: u16 = 8;
 const OUTAGE_SECONDS: [u64; 8] = [1, 2, 5, 10, 20, 30, 60, 100];
 
 /// Returns everything that may replace `fault` in `schedule`, the simplest first.
-pub(crate) fn replacements(fault: &RunFault, schedule: &RunSchedule) -> Vec<RunFault> {
+pub(crate) fn replacements(fault: &Fault, schedule: &Schedule) -> Vec<Fault> {
     match fault {
-        RunFault::Plain(fault) => variants(fault, schedule).into_iter().map(RunFault::Plain).collect(),
-        RunFault::Strike(strike) => {
+        Fault::Strike(strike) => {
             [narrower(strike, schedule), shorter_outages(strike), of_strike(strike, schedule)].concat()
         }
-        RunFault::Program(Target::Focus, fault) => {
-            (0..schedule.nodes).map(|node| RunFault::Program(Target::Node(node), fault.clone())).collect()
-        }
-        RunFault::Program(..) | RunFault::Deviation { .. } => Vec::new(),
+        Fault::Program { target: Target::Focus, fault } => (0..schedule.nodes)
+            .map(|node| Fault::Program { target: Target::Node(node), fault: fault.clone() })
+            .collect(),
+        Fault::Program { .. } | Fault::Deviation { .. } => Vec::new(),
+        plain => variants(plain, schedule),
     }
 }
 
-fn variants(fault: &Fault, schedule: &RunSchedule) -> Vec<Fault> {
+fn variants(fault: &Fault, schedule: &Schedule) -> Vec<Fault> {
     let mut found = Vec::new();
     if fault.target() == Some(Target::Focus) {
         for node in 0..schedule.nodes {
@@ -114,13 +114,13 @@ pub(crate) fn merged(first: &Fault, second: &Fault, between: Nanos) -> Option<Fa
     (alike == *first).then_some(merged)
 }
 
-fn narrower(strike: &PlannedStrike, schedule: &RunSchedule) -> Vec<RunFault> {
+fn narrower(strike: &PlannedStrike, schedule: &Schedule) -> Vec<Fault> {
     let Some(narrowing) = FaultDescription::of_effect(&strike.effect).narrowing else { return Vec::new() };
     let with = |effect| changed(strike, |strike| strike.effect = effect).into();
     narrowing.narrower(schedule.nodes, schedule.end).into_iter().map(with).collect()
 }
 
-fn shorter_outages(strike: &PlannedStrike) -> Vec<RunFault> {
+fn shorter_outages(strike: &PlannedStrike) -> Vec<Fault> {
     let lengths = OUTAGE_SECONDS.into_iter().map(|seconds| seconds * 1_000_000_000);
     let with = |length| {
         changed(strike, |strike| strike.effect.durations_mut().into_iter().for_each(|lasts| *lasts = length))
@@ -130,7 +130,7 @@ fn shorter_outages(strike: &PlannedStrike) -> Vec<RunFault> {
 }
 
 /// A strike keeps its role and its moment, which explain the failure and still hit when a fix has changed the timing.
-fn of_strike(strike: &PlannedStrike, schedule: &RunSchedule) -> Vec<RunFault> {
+fn of_strike(strike: &PlannedStrike, schedule: &Schedule) -> Vec<Fault> {
     let faults = strike.effect.parts();
     let simpler = match &faults[..] {
         [only] => replacements(only, schedule),
@@ -149,8 +149,8 @@ fn of_strike(strike: &PlannedStrike, schedule: &RunSchedule) -> Vec<RunFault> {
     )
 }
 
-fn within(strike: &PlannedStrike, faults: Vec<RunFault>) -> Vec<RunFault> {
-    let with = |fault| changed(strike, |strike| strike.effect = StrikeEffect::group(vec![fault])).into();
+fn within(strike: &PlannedStrike, faults: Vec<Fault>) -> Vec<Fault> {
+    let with = |fault| changed(strike, |strike| strike.effect = StrikeEffect::Faults(vec![fault])).into();
     faults.into_iter().map(with).collect()
 }
 
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn a_crash_is_tried_without_power_loss_cut_and_restart() {
-        let schedule = RunSchedule { nodes: 3, end: 9, ..RunSchedule::default() };
+        let schedule = Schedule { nodes: 3, end: 9, ..Schedule::default() };
         let target = Target::Node(1);
         let fault = Fault::Crash { target, loss: Loss::Power, cut: Cut::Drawn, restart_after: Some(5) };
         let found = variants(&fault, &schedule);
@@ -324,7 +324,7 @@ mod tests {
 
     #[test]
     fn a_fault_of_the_node_in_focus_is_tried_on_each_node() {
-        let schedule = RunSchedule { nodes: 3, end: 9, ..RunSchedule::default() };
+        let schedule = Schedule { nodes: 3, end: 9, ..Schedule::default() };
         let found = variants(&Fault::Freeze { target: Target::Focus, lasts: 1 }, &schedule);
         let expected: Vec<Fault> =
             (0..3).map(|node| Fault::Freeze { target: Target::Node(node), lasts: 1 }).collect();
@@ -333,7 +333,7 @@ mod tests {
 
     #[test]
     fn a_partition_is_tried_as_one_isolated_node_and_as_one_cut_link() {
-        let schedule = RunSchedule { nodes: 3, clients: 1, end: 9, ..RunSchedule::default() };
+        let schedule = Schedule { nodes: 3, clients: 1, end: 9, ..Schedule::default() };
         let fault = Fault::Partition { groups: vec![vec![0], vec![1, 2, 3]], lasts: Some(4) };
         let found = variants(&fault, &schedule);
         assert!(found.contains(&Fault::Sever { from: 0, to: 1, lasts: 4 }));

@@ -4,20 +4,20 @@
 use super::case::{CALM_NETWORK, Trial, calm_disk, time};
 use crate::explain::faults::{self, FaultCourse, FaultWording, InjectedFault};
 use seedfast_boundary::Media;
-use seedfast_sim::__private::{PlanKey, PlanNumbers, RunFault, RunSchedule, TimedFault};
+use seedfast_sim::__private::{PlanKey, PlanNumbers};
 use seedfast_sim::trace::{Actor, Event, EventKind, ImageWrite, TurnCause};
-use seedfast_sim::{Clock, Cut, Disk, Fault, Nanos, Network, Scenario};
+use seedfast_sim::{Clock, Cut, Disk, Fault, Nanos, Network, Scenario, Schedule, Timed};
 use std::collections::BTreeMap;
 
 /// Returns a line for every fault of a case; `trace` is that of its run.
 pub(crate) fn faults(scenario: &dyn Scenario, case: &Trial, trace: &[u8]) -> Vec<String> {
-    let schedule = case.plan.schedule();
+    let schedule = &case.plan.schedule;
     let wording = FaultWording::new(scenario, schedule);
     let injected = faults::injected(schedule, trace, &wording);
     // Turns and devices mean nothing to the author of a program.
     let details =
         if scenario.executor().is_none() { crash_details(&injected, trace) } else { BTreeMap::new() };
-    let line = |(index, timed): (usize, &TimedFault)| {
+    let line = |(index, timed): (usize, &Timed)| {
         let fault = injected.iter().find(|fault| fault.index == index);
         if faults::is_placed(scenario, timed) {
             return wording.of_planned(&timed.fault);
@@ -86,10 +86,8 @@ fn follow(event: &Event<'_>, node: &mut NodeProgress<'_>) -> Option<String> {
         | EventKind::Peer { .. }
         | EventKind::Halt { .. } => node.effects += 1,
         EventKind::Down { .. } => {
-            let is_between_turns = matches!(
-                node.crash?.what,
-                RunFault::Plain(Fault::Crash { cut: Cut::Now, .. } | Fault::LoseDevices { .. })
-            );
+            let is_between_turns =
+                matches!(node.crash?.what, Fault::Crash { cut: Cut::Now, .. } | Fault::LoseDevices { .. });
             return (!is_between_turns)
                 .then(|| format!("down after output {} of turn {}", node.effects, node.turns));
         }
@@ -147,7 +145,7 @@ pub(crate) fn settings(
     calm: &PlanNumbers,
     describe: fn(&PlanKey, u64) -> Option<String>,
 ) -> Vec<String> {
-    let RunSchedule { network, disk, turns, clocks, .. } = case.plan.schedule();
+    let Schedule { network, disk, turns, clocks, .. } = &case.plan.schedule;
     let mut lines = Vec::new();
     for (name, value) in case.plan.numbers_by_name() {
         if *value != calm.get(name).copied().unwrap_or_default() {
@@ -156,10 +154,10 @@ pub(crate) fn settings(
     }
     lines.extend(of_network(network).into_iter().map(|line| format!("network: {line}")));
     lines.extend(of_disk(disk).into_iter().map(|line| format!("devices: {line}")));
-    if case.plan.schedule().halt_on_panic {
+    if case.plan.schedule.halt_on_panic {
         lines.push("processes: halt when they panic".to_owned());
     }
-    if let Some(after) = case.plan.schedule().restart_halted_after {
+    if let Some(after) = case.plan.schedule.restart_halted_after {
         lines.push(format!("processes: restart {} after a halt", time(after)));
     }
     if turns.burst > 0 {

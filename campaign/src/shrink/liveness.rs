@@ -9,10 +9,8 @@ use super::cast::node_count;
 use super::lab::TrialRunner;
 use crate::base::user_error::UserError;
 use crate::run::execute;
-use seedfast_sim::__private::{
-    FailureClass, FailureRecord, PlanRun, RunFault, RunPlan, RunSchedule, TimedFault,
-};
-use seedfast_sim::{Fault, Nanos, NoTrace, Scenario, Target, World};
+use seedfast_sim::__private::{FailureClass, FailureRecord};
+use seedfast_sim::{Fault, Nanos, NoTrace, Plan, RunRequest, Scenario, Schedule, Target, Timed, World};
 
 /// The changes after which a failure still means the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +39,7 @@ impl LivenessGuard {
         if is_witnessed || scenario.executor().is_some() {
             return Ok(Self::Off);
         }
-        let request = PlanRun::whole(case.seed, &case.plan);
+        let request = RunRequest::whole(case.seed, &case.plan);
         if failure.class != FailureClass::Deadline
             && !execute::run(&mut World::new(), scenario, request, &mut NoTrace)?.is_judged_at_end
         {
@@ -51,8 +49,8 @@ impl LivenessGuard {
     }
 
     /// Whether `simpler` is worth a run.
-    pub(super) fn permits(self, present: &RunPlan, simpler: &RunPlan) -> bool {
-        let (before, after) = (present.schedule(), simpler.schedule());
+    pub(super) fn permits(self, present: &Plan, simpler: &Plan) -> bool {
+        let (before, after) = (&present.schedule, &simpler.schedule);
         let can_recover = || node_count(simpler) == node_count(present) && keeps_recovery(before, after);
         match self {
             Self::Off | Self::DuringRun => true,
@@ -61,7 +59,7 @@ impl LivenessGuard {
                 can_recover()
                     && after.clients == before.clients
                     && after.end >= before.end
-                    && simpler.numbers() == present.numbers()
+                    && simpler.workload == present.workload
             }
         }
     }
@@ -76,7 +74,7 @@ impl LivenessGuard {
         match self {
             Self::Stall => holds(without_faults(simpler), lab),
             Self::DuringRun if size(&present.plan) != size(&simpler.plan) => holds(calm(simpler), lab),
-            Self::DuringRun if present.plan.numbers() != simpler.plan.numbers() => {
+            Self::DuringRun if present.plan.workload != simpler.plan.workload => {
                 Ok(holds(calm(simpler), lab)? || fails(calm(present), lab)?)
             }
             _ => Ok(true),
@@ -84,8 +82,8 @@ impl LivenessGuard {
     }
 }
 
-pub(super) fn size(plan: &RunPlan) -> (u8, u8) {
-    (node_count(plan), plan.schedule().clients)
+pub(super) fn size(plan: &Plan) -> (u8, u8) {
+    (node_count(plan), plan.schedule.clients)
 }
 
 fn fails(control: Trial, lab: &mut TrialRunner) -> Result<bool, UserError> {
@@ -100,23 +98,22 @@ fn holds(control: Trial, lab: &mut TrialRunner) -> Result<bool, UserError> {
 /// Returns a control run that tests only the size and the settings. Lost messages alone expose many bugs.
 fn calm(case: &Trial) -> Trial {
     let mut control = without_faults(case);
-    control.plan.schedule_mut().network = CALM_NETWORK;
-    control.plan.schedule_mut().disk = calm_disk();
+    control.plan.schedule.network = CALM_NETWORK;
+    control.plan.schedule.disk = calm_disk();
     control
 }
 
 /// The heal stays, because judges measure from it. So does a permanent impairment, which a smaller cluster may not tolerate.
 fn without_faults(case: &Trial) -> Trial {
     let mut control = case.clone();
-    let faults = &mut control.plan.schedule_mut().faults;
-    faults
-        .retain(|timed| matches!(timed.fault.plain(), Some(Fault::Heal | Fault::Impair { lasts: None, .. })));
+    let faults = &mut control.plan.schedule.faults;
+    faults.retain(|timed| matches!(timed.fault, Fault::Heal | Fault::Impair { lasts: None, .. }));
     control
 }
 
 /// Whether `after` leaves as much time after its faults as `before`.
-fn keeps_recovery(before: &RunSchedule, after: &RunSchedule) -> bool {
-    let since_heal = |schedule: &RunSchedule| {
+fn keeps_recovery(before: &Schedule, after: &Schedule) -> bool {
+    let since_heal = |schedule: &Schedule| {
         let heal = schedule.faults.iter().find(|timed| timed.fault == Fault::Heal)?;
         schedule.end.checked_sub(heal.at)
     };
@@ -129,21 +126,22 @@ fn keeps_recovery(before: &RunSchedule, after: &RunSchedule) -> bool {
 }
 
 /// Returns the number of faults that outlast the run, and the time after the last of the others.
-fn recovery_without_heal(schedule: &RunSchedule) -> (usize, Nanos) {
+fn recovery_without_heal(schedule: &Schedule) -> (usize, Nanos) {
     let ends =
         schedule.faults.iter().filter_map(|timed| end_of(timed, schedule)).filter(|end| *end < schedule.end);
     (schedule.faults.len() - ends.clone().count(), schedule.end - ends.max().unwrap_or(0))
 }
 
-fn end_of(timed: &TimedFault, schedule: &RunSchedule) -> Option<Nanos> {
-    let RunFault::Plain(fault) = &timed.fault else { return Some(timed.at) };
+fn end_of(timed: &Timed, schedule: &Schedule) -> Option<Nanos> {
+    let fault = &timed.fault;
+    if !fault.is_plain() {
+        return Some(timed.at);
+    }
     let lasts = match *fault {
         Fault::Crash { target, restart_after, .. } | Fault::LoseDevices { target, restart_after } => {
             restart_after.or_else(|| {
                 schedule.faults.iter().find_map(|later| match later.fault {
-                    RunFault::Plain(Fault::Restart { node }) if target == Target::Node(node) => {
-                        later.at.checked_sub(timed.at)
-                    }
+                    Fault::Restart { node } if target == Target::Node(node) => later.at.checked_sub(timed.at),
                     _ => None,
                 })
             })?

@@ -25,7 +25,6 @@ use crate::base::duration::human;
 use crate::base::hint::ReplayHint;
 use crate::base::text::{Paint, abbreviated, count, with_short_sets};
 use crate::base::user_error::UserError;
-use crate::compat::plans::{calm_numbers, pinned_keys};
 use crate::explain::faults::of_setting;
 use crate::run::executor::with_reads;
 use crate::run::failure_kind::FailureKind;
@@ -38,8 +37,8 @@ use case::{Trial, TrialResult, time};
 use lab::TrialRunner;
 use liveness::{LivenessGuard, size};
 use search::{Search, SearchProgress};
-use seedfast_sim::__private::{PlanNumbers, RunSchedule};
-use seedfast_sim::{Fault, Outcome, Scenario, World};
+use seedfast_sim::__private::PlanNumbers;
+use seedfast_sim::{Fault, Outcome, PlanKey, Scenario, Schedule, World};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -66,7 +65,7 @@ pub(crate) struct Shrunk {
     /// The seed of the original case.
     seed: u64,
     /// Its schedule, for a comparison. Vacant ids do not count among its nodes.
-    pub(crate) before: RunSchedule,
+    pub(crate) before: Schedule,
     pub(crate) case: Trial,
     signature: FailureKind,
     pub(crate) seen: TrialResult,
@@ -132,16 +131,17 @@ pub(crate) fn shrink_case(
         }
         None => (case, seen),
     };
-    let before = RunSchedule { nodes: cast::node_count(&case.plan), ..case.plan.schedule().clone() };
+    let before = Schedule { nodes: cast::node_count(&case.plan), ..case.plan.schedule.clone() };
 
     let deadline = Instant::now() + means.limit;
     let mut lab = TrialRunner::new(pool, signature.clone(), jobs, OtherFailures::new(scenario));
     lab.others.add(&signature, &FailureKind::all(&outcome), &case);
     lab.deadline = Some(deadline + means.overtime);
-    let calm = calm_numbers(scenario);
+    let calm = scenario.calm();
     // A pinned number is its own goal, so every change of it costs more.
-    let (pinned, mut goal) = (pinned_keys(scenario), calm.clone());
-    goal.extend(case.plan.numbers().clone().into_iter().filter(|(name, _)| pinned.contains(name)));
+    let pinned: Vec<_> = scenario.pinned().into_iter().map(PlanKey::named).collect();
+    let mut goal = calm.clone();
+    goal.extend(case.plan.workload.clone().into_iter().filter(|(name, _)| pinned.contains(name)));
     let guard = match outcome.failures.first() {
         Some(failure) => LivenessGuard::of(scenario, &case, failure, &mut lab)?,
         None => LivenessGuard::Off,
@@ -166,7 +166,7 @@ pub(crate) fn shrink_case(
         best: (case.clone(), seen.clone()).into(),
         left: Duration::ZERO,
     });
-    if case.plan.schedule().faults.iter().any(|timed| drawn::is_placed(scenario, timed)) {
+    if case.plan.schedule.faults.iter().any(|timed| drawn::is_placed(scenario, timed)) {
         // The descriptions are still those of the first run.
         case = drawn::listed(scenario, &case)?.unwrap_or(case);
     }
@@ -176,7 +176,7 @@ pub(crate) fn shrink_case(
     if outcome.trace_hash != seen.hash {
         return Err(ShrinkError::Differs);
     }
-    triggers::add_deadlines(case.plan.schedule_mut(), &trace);
+    triggers::add_deadlines(&mut case.plan.schedule, &trace);
     let mut bundle = Bundle::of(scenario, case.seed, case.plan.clone(), &outcome)?
         .with_events(&trace)
         .with_machine(scenario, reads.as_ref());
@@ -307,7 +307,7 @@ impl Shrunk {
 
     /// Describes how the size of the cluster has changed, if it has.
     pub(crate) fn size_change(&self) -> Option<String> {
-        let (before, after) = (&self.before, self.case.plan.schedule());
+        let (before, after) = (&self.before, &self.case.plan.schedule);
         let changes: Vec<String> = [
             (before.nodes, cast::node_count(&self.case.plan), "node"),
             (before.clients, after.clients, "client"),
@@ -321,7 +321,7 @@ impl Shrunk {
 
     /// Describes the case in one line.
     fn headline(&self) -> String {
-        let RunSchedule { clients, .. } = self.case.plan.schedule();
+        let Schedule { clients, .. } = &self.case.plan.schedule;
         let clients = match clients {
             0 => String::new(),
             clients => format!(", {}", count((*clients).into(), "client")),
@@ -331,7 +331,7 @@ impl Shrunk {
             self.signature.invariant,
             time(self.seen.at),
             count(cast::node_count(&self.case.plan).into(), "node"),
-            match self.case.plan.schedule().faults.len() {
+            match self.case.plan.schedule.faults.len() {
                 0 => "no fault".to_owned(),
                 faults => count(faults as u64, "fault"),
             }
@@ -342,7 +342,7 @@ impl Shrunk {
     pub(crate) fn summary(&self, path: Option<&Path>, paint: Paint) -> String {
         let Shrunk { bundle: Bundle { scenario, .. }, seed, before, signature, seen, .. } = self;
         let mut text = format!("{}  {scenario}, {}\n\n", paint.good("SHRUNK"), self.origin());
-        if !self.is_whole && self.case.plan.schedule().faults.len() >= before.faults.len().max(2) {
+        if !self.is_whole && self.case.plan.schedule.faults.len() >= before.faults.len().max(2) {
             text.push_str("  Nothing was gained: the time ended before any fault could be removed.\n\n");
         }
         let what = abbreviated(&with_short_sets(&seen.what));
@@ -359,7 +359,7 @@ impl Shrunk {
         for line in &settings {
             let _ = writeln!(text, "    {line}");
         }
-        let heals = |schedule: &RunSchedule| schedule.faults.iter().any(|timed| timed.fault == Fault::Heal);
+        let heals = |schedule: &Schedule| schedule.faults.iter().any(|timed| timed.fault == Fault::Heal);
         let _ = writeln!(
             text,
             "\n  original     {}{}, {}, {}, until {}",
@@ -408,7 +408,7 @@ impl Shrunk {
 
     /// Formats the result as JSON.
     pub(crate) fn json(&self, path: &Path) -> Result<Value, UserError> {
-        let RunSchedule { nodes, clients, end, .. } = self.case.plan.schedule();
+        let Schedule { nodes, clients, end, .. } = &self.case.plan.schedule;
         Ok(json!({
             "scenario": self.bundle.scenario,
             "seed": self.seed,

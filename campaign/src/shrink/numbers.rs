@@ -1,10 +1,10 @@
 //! Finds every number of a plan that can be made simpler, and the simpler numbers to try.
 
 use super::case::{CALM_NETWORK, SYNC, WRITE, changed, digits, strike_sizes};
-use seedfast_sim::__private::{PlanNumbers, RunFault, RunPlan, RunSchedule, each_size};
+use seedfast_sim::__private::{PlanNumbers, each_size};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Clock, Cut, Disk, Fault, Network, Place};
+use seedfast_sim::{Clock, Cut, Disk, Fault, Network, Place, Plan, Schedule};
 
 /// A number of a plan, with a function that replaces it.
 pub(crate) struct Knob {
@@ -14,15 +14,15 @@ pub(crate) struct Knob {
     set: Setter,
 }
 
-type Setter = Box<dyn Fn(&mut RunPlan, u64)>;
+type Setter = Box<dyn Fn(&mut Plan, u64)>;
 
 impl Knob {
-    fn new(value: u64, calm: u64, set: impl Fn(&mut RunPlan, u64) + 'static) -> Self {
+    fn new(value: u64, calm: u64, set: impl Fn(&mut Plan, u64) + 'static) -> Self {
         Knob { value, calm, set: Box::new(set) }
     }
 
     /// Returns the plan with another value for this number.
-    pub(crate) fn with(&self, plan: &RunPlan, value: u64) -> RunPlan {
+    pub(crate) fn with(&self, plan: &Plan, value: u64) -> Plan {
         changed(plan, |plan| (self.set)(plan, value))
     }
 }
@@ -54,7 +54,7 @@ pub(crate) fn simpler(value: u64, calm: u64) -> Vec<u64> {
 }
 
 /// Returns all numbers of a plan that differ from the calm ones, for a scenario whose calm workload is `calm`.
-pub(crate) fn knobs(plan: &RunPlan, calm: &PlanNumbers) -> Vec<Knob> {
+pub(crate) fn knobs(plan: &Plan, calm: &PlanNumbers) -> Vec<Knob> {
     let mut knobs = Vec::new();
     for (name, value) in plan.numbers_by_name() {
         let (name, calm) = (name.clone(), calm.get(name).copied().unwrap_or_default());
@@ -62,36 +62,32 @@ pub(crate) fn knobs(plan: &RunPlan, calm: &PlanNumbers) -> Vec<Knob> {
             plan.set(name.clone(), value);
         }));
     }
-    let RunSchedule { frame_limit, network, disk, rdma, turns, clocks, faults, end, .. } = plan.schedule();
+    let Schedule { frame_limit, network, disk, rdma, turns, clocks, faults, end, .. } = &plan.schedule;
     knobs.push(Knob::new(u64::from(*frame_limit), 0, |plan, value| {
-        plan.schedule_mut().frame_limit = u32::try_from(value).unwrap_or(u32::MAX);
+        plan.schedule.frame_limit = u32::try_from(value).unwrap_or(u32::MAX);
     }));
-    of_network(&mut knobs, network, |plan| Some(&mut plan.schedule_mut().network));
-    of_disk(&mut knobs, disk, |plan| Some(&mut plan.schedule_mut().disk));
-    knobs.push(Knob::new(rdma.failure.into(), 0, |plan, value| {
-        plan.schedule_mut().rdma.failure = value as u32
-    }));
-    knobs.push(Knob::new(rdma.unflushed.into(), 0, |plan, value| {
-        plan.schedule_mut().rdma.unflushed = value as u32
-    }));
+    of_network(&mut knobs, network, |plan| Some(&mut plan.schedule.network));
+    of_disk(&mut knobs, disk, |plan| Some(&mut plan.schedule.disk));
+    knobs.push(Knob::new(rdma.failure.into(), 0, |plan, value| plan.schedule.rdma.failure = value as u32));
     knobs
-        .push(Knob::new(turns.burst.into(), 0, |plan, value| plan.schedule_mut().turns.burst = value as u32));
-    knobs.push(Knob::new(turns.burst_max, 0, |plan, value| plan.schedule_mut().turns.burst_max = value));
+        .push(Knob::new(rdma.unflushed.into(), 0, |plan, value| plan.schedule.rdma.unflushed = value as u32));
+    knobs.push(Knob::new(turns.burst.into(), 0, |plan, value| plan.schedule.turns.burst = value as u32));
+    knobs.push(Knob::new(turns.burst_max, 0, |plan, value| plan.schedule.turns.burst_max = value));
     for (index, clock) in clocks.iter().enumerate() {
         of_clock(&mut knobs, *clock, index);
     }
     for (index, timed) in faults.iter().enumerate() {
         match &timed.fault {
-            RunFault::Plain(fault) => of_fault(&mut knobs, fault, index),
-            RunFault::Strike(strike) => of_strike(&mut knobs, strike, index),
-            RunFault::Deviation { .. } | RunFault::Program(..) => {}
+            Fault::Strike(strike) => of_strike(&mut knobs, strike, index),
+            Fault::Deviation { .. } | Fault::Program { .. } => {}
+            plain => of_fault(&mut knobs, plain, index),
         }
         knobs.push(Knob::new(timed.at, 0, move |plan, value| {
-            plan.schedule_mut().faults[index].at = value;
-            plan.schedule_mut().faults.shared_sort_by_key(|timed| timed.at);
+            plan.schedule.faults[index].at = value;
+            plan.schedule.faults.shared_sort_by_key(|timed| timed.at);
         }));
     }
-    knobs.push(Knob::new(*end, 0, |plan, value| plan.schedule_mut().end = value));
+    knobs.push(Knob::new(*end, 0, |plan, value| plan.schedule.end = value));
     knobs.retain(|knob| knob.value != knob.calm);
     knobs
 }
@@ -101,7 +97,7 @@ type Reach<T> = fn(&mut T) -> &mut u64;
 /// Adds a field of a part of the plan, for example one in nanoseconds.
 fn field<T: 'static>(
     knobs: &mut Vec<Knob>,
-    of: impl Fn(&mut RunPlan) -> Option<&mut T> + Copy + 'static,
+    of: impl Fn(&mut Plan) -> Option<&mut T> + Copy + 'static,
     values: (u64, u64),
     reach: Reach<T>,
 ) {
@@ -115,7 +111,7 @@ fn field<T: 'static>(
 /// Adds a field in parts per million.
 fn ppm<T: 'static>(
     knobs: &mut Vec<Knob>,
-    of: impl Fn(&mut RunPlan) -> Option<&mut T> + Copy + 'static,
+    of: impl Fn(&mut Plan) -> Option<&mut T> + Copy + 'static,
     value: u32,
     reach: fn(&mut T) -> &mut u32,
 ) {
@@ -129,7 +125,7 @@ fn ppm<T: 'static>(
 /// Adds the bounds of a range of times: as one number if they are equal, and otherwise each to approach the other.
 fn range<T: 'static>(
     knobs: &mut Vec<Knob>,
-    of: impl Fn(&mut RunPlan) -> Option<&mut T> + Copy + 'static,
+    of: impl Fn(&mut Plan) -> Option<&mut T> + Copy + 'static,
     (least, most): (u64, u64),
     calm: u64,
     [lower, upper]: [Reach<T>; 2],
@@ -150,7 +146,7 @@ fn range<T: 'static>(
 fn of_network(
     knobs: &mut Vec<Knob>,
     network: &Network,
-    of: impl Fn(&mut RunPlan) -> Option<&mut Network> + Copy + 'static,
+    of: impl Fn(&mut Plan) -> Option<&mut Network> + Copy + 'static,
 ) {
     let n = network;
     ppm(knobs, of, n.loss, |n| &mut n.loss);
@@ -164,11 +160,7 @@ fn of_network(
     range(knobs, of, (n.latency_min, n.latency_max), calm, [|n| &mut n.latency_min, |n| &mut n.latency_max]);
 }
 
-fn of_disk(
-    knobs: &mut Vec<Knob>,
-    disk: &Disk,
-    of: impl Fn(&mut RunPlan) -> Option<&mut Disk> + Copy + 'static,
-) {
+fn of_disk(knobs: &mut Vec<Knob>, disk: &Disk, of: impl Fn(&mut Plan) -> Option<&mut Disk> + Copy + 'static) {
     let d = disk;
     ppm(knobs, of, d.stall, |d| &mut d.stall);
     ppm(knobs, of, d.sync_failure, |d| &mut d.sync_failure);
@@ -190,13 +182,13 @@ fn signed(value: u64, like: i64) -> i64 {
 
 fn of_clock(knobs: &mut Vec<Knob>, clock: Clock, index: usize) {
     knobs.push(Knob::new(clock.monotonic_offset, 0, move |plan, value| {
-        plan.schedule_mut().clocks[index].monotonic_offset = value;
+        plan.schedule.clocks[index].monotonic_offset = value;
     }));
     knobs.push(Knob::new(clock.wall_offset.unsigned_abs(), 0, move |plan, value| {
-        plan.schedule_mut().clocks[index].wall_offset = signed(value, clock.wall_offset);
+        plan.schedule.clocks[index].wall_offset = signed(value, clock.wall_offset);
     }));
     knobs.push(Knob::new(clock.drift.unsigned_abs(), 0, move |plan, value| {
-        plan.schedule_mut().clocks[index].drift = signed(value, clock.drift);
+        plan.schedule.clocks[index].drift = signed(value, clock.drift);
     }));
 }
 
@@ -209,7 +201,7 @@ fn strike_knob(
 ) -> Knob {
     let strike = strike.clone();
     Knob::new(value, 0, move |plan, value| {
-        plan.schedule_mut().faults[index].fault = changed(&strike, |strike| set(strike, value)).into();
+        plan.schedule.faults[index].fault = changed(&strike, |strike| set(strike, value)).into();
     })
 }
 
@@ -241,9 +233,7 @@ fn of_strike(knobs: &mut Vec<Knob>, strike: &PlannedStrike, index: usize) {
 fn of_fault(knobs: &mut Vec<Knob>, fault: &Fault, index: usize) {
     let mut number = |value: u64, calm: u64, set: fn(&mut Fault, u64)| {
         knobs.push(Knob::new(value, calm, move |plan, value| {
-            if let Some(fault) = plan.schedule_mut().faults[index].fault.plain_mut() {
-                set(fault, value);
-            }
+            set(&mut plan.schedule.faults[index].fault, value)
         }));
     };
     if let Some(lasts) = fault.lasts() {
@@ -293,15 +283,13 @@ fn of_fault(knobs: &mut Vec<Knob>, fault: &Fault, index: usize) {
     }
     match fault {
         Fault::Degrade { network, .. } => {
-            of_network(knobs, network, move |plan| {
-                match plan.schedule_mut().faults[index].fault.plain_mut()? {
-                    Fault::Degrade { network, .. } => Some(network),
-                    _ => None,
-                }
+            of_network(knobs, network, move |plan| match &mut plan.schedule.faults[index].fault {
+                Fault::Degrade { network, .. } => Some(network),
+                _ => None,
             });
         }
         Fault::DiskDegrade { disk, .. } => {
-            of_disk(knobs, disk, move |plan| match plan.schedule_mut().faults[index].fault.plain_mut()? {
+            of_disk(knobs, disk, move |plan| match &mut plan.schedule.faults[index].fault {
                 Fault::DiskDegrade { disk, .. } => Some(disk),
                 _ => None,
             });
@@ -326,7 +314,8 @@ fn set_blocks(fault: &mut Fault, value: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::__private::{PlanKey, TimedFault};
+    use seedfast_sim::__private::PlanKey;
+    use seedfast_sim::Timed;
 
     #[test]
     fn simpler_numbers_are_ordered_and_exclude_the_number_itself() {
@@ -344,9 +333,9 @@ mod tests {
 
     #[test]
     fn every_knob_sets_the_number_that_it_shows() {
-        let mut plan = RunPlan::default();
+        let mut plan = Plan::default();
         plan.set(PlanKey::named("commands"), 9);
-        let schedule = plan.schedule_mut();
+        let schedule = &mut plan.schedule;
         schedule.network = Network { latency_min: 2, latency_max: 9, loss: 4, tail: 5, ..Network::default() };
         schedule.disk = Disk { stall: 6, read_error: 7, sync_max: 8, ..Disk::default() };
         schedule.clocks = vec![Clock { monotonic_offset: 9, wall_offset: -10, drift: -11 }];
@@ -359,9 +348,9 @@ mod tests {
             Fault::Rot { target, device: 0, place: Place::Drawn(16), bits: 17 },
             Fault::Partition { groups: vec![], lasts: Some(18) },
         ];
-        let timed = |(at, fault)| TimedFault::new(at, fault);
+        let timed = |(at, fault)| Timed::new(at, fault);
         schedule.faults = (20..).zip(faults).map(timed).collect();
-        let values = |plan: &RunPlan| -> Vec<u64> {
+        let values = |plan: &Plan| -> Vec<u64> {
             knobs(plan, &PlanNumbers::new()).iter().map(|knob| knob.value).collect()
         };
         let all = knobs(&plan, &PlanNumbers::new());

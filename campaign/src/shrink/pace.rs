@@ -14,7 +14,7 @@ use std::time::Duration;
 
 fn describe(progress: &SearchProgress) -> String {
     let (case, seen) = &*progress.best;
-    let schedule = case.plan.schedule();
+    let schedule = &case.plan.schedule;
     let faults = schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal).count();
     let left = match progress.left.as_secs() {
         0 => "finishing".to_owned(),
@@ -58,7 +58,7 @@ pub(crate) fn shrink_attended(
     let Some((case, seen)) = best.filter(|(case, _)| case.plan != original.plan) else {
         return Err(ShrinkError::Interrupted(None));
     };
-    let bundle = Bundle::of_plan(scenario.name(), case.seed, &case.plan, None)?.with_inputs(scenario);
+    let bundle = Bundle::new(scenario.name(), case.seed, case.plan.clone(), None)?.with_inputs(scenario);
     let bundle = Bundle { verdict: Some(seen.verdict.clone()), ..bundle };
     Err(ShrinkError::Interrupted(Some(Box::new(bundle))))
 }

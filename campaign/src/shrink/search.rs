@@ -14,9 +14,9 @@ use super::lab::TrialRunner;
 use super::liveness::LivenessGuard;
 use super::{cast, faults, numbers};
 use crate::base::user_error::UserError;
-use seedfast_sim::__private::{PlanKey, PlanNumbers, RunFault, RunPlan, TimedFault};
+use seedfast_sim::__private::{PlanKey, PlanNumbers};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Fault, Nanos, Scenario, Target, Turns};
+use seedfast_sim::{Fault, Nanos, Plan, Scenario, Target, Timed, Turns};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -148,10 +148,10 @@ impl<'a> Search<'a> {
 
     /// Removes faults: all, halves, quarters and so on, each one, and each pair. Then merges faults.
     fn fewer_faults(&mut self) -> Result<(), UserError> {
-        let mut size = self.case.plan.schedule().faults.len();
+        let mut size = self.case.plan.schedule.faults.len();
         while size > 1 {
             self.pass(Then::Stay, true, |plan| without_chunks(plan, size))?;
-            size = size.min(self.case.plan.schedule().faults.len()) / 2;
+            size = size.min(self.case.plan.schedule.faults.len()) / 2;
         }
         self.pass(Then::Again, true, |plan| without_chunks(plan, 1))?;
         self.pass(Then::Again, true, without_pairs)?;
@@ -162,12 +162,7 @@ impl<'a> Search<'a> {
     /// Tries the plans that `make` returns for the case and takes the first that breaks, and repeats this until none
     /// breaks. A `large` change may break at another time, and is also tried under neighbouring seeds in the deep
     /// rounds.
-    fn pass(
-        &mut self,
-        then: Then,
-        large: bool,
-        make: impl Fn(&RunPlan) -> Vec<RunPlan>,
-    ) -> Result<(), UserError> {
+    fn pass(&mut self, then: Then, large: bool, make: impl Fn(&Plan) -> Vec<Plan>) -> Result<(), UserError> {
         let mut from = 0;
         loop {
             let Some(index) = self.step(&make(&self.case.plan), from, large)? else { return Ok(()) };
@@ -179,12 +174,12 @@ impl<'a> Search<'a> {
     /// Takes the first of `plans`, from index `from` on, that breaks the same way and is simpler. Returns its index.
     pub(super) fn step(
         &mut self,
-        plans: &[RunPlan],
+        plans: &[Plan],
         from: usize,
         large: bool,
     ) -> Result<Option<usize>, UserError> {
         let Search { lab, scenario, calm, case, seen, cost, effort, guard, tick } = self;
-        let (tight, grace) = (case.plan.schedule().end, grace(case, seen));
+        let (tight, grace) = (case.plan.schedule.end, grace(case, seen));
         // A user who removes a line by hand does not change the end of the run either.
         let ends = match effort {
             SearchEffort::Quick { .. } if large => [Some(grace), None],
@@ -200,14 +195,14 @@ impl<'a> Search<'a> {
             .filter_map(|((seed, end), place)| {
                 let mut plan = plans[place].clone();
                 if large {
-                    plan.schedule_mut().end = end;
+                    plan.schedule.end = end;
                 }
                 let other = Trial { seed, plan };
                 let is_simpler = other.may_follow(case)
                     && guard.permits(&case.plan, &other.plan)
                     && self::cost(&other, calm) < *cost;
                 let is_cheap =
-                    || scenario.executor().is_none_or(|jobs| jobs.shares_boot_typed(&case.plan, &other.plan));
+                    || scenario.executor().is_none_or(|jobs| jobs.shares_boot(&case.plan, &other.plan));
                 (is_simpler && (*effort == SearchEffort::Deep || is_cheap())).then_some((place, other))
             });
         let best = Arc::new((case.clone(), seen.clone()));
@@ -244,10 +239,10 @@ impl<'a> Search<'a> {
     pub(super) fn settle(&mut self) -> Result<(), UserError> {
         let at = self.seen.at;
         let end = (at + 1).div_ceil(TENTH) * TENTH;
-        let cut = |keeps: fn(&RunFault) -> bool| {
+        let cut = |keeps: fn(&Fault) -> bool| {
             let mut plan = self.case.plan.clone();
-            plan.schedule_mut().end = plan.schedule().end.min(end);
-            plan.schedule_mut().faults.retain(|timed| timed.at <= at || keeps(&timed.fault));
+            plan.schedule.end = plan.schedule.end.min(end);
+            plan.schedule.faults.retain(|timed| timed.at <= at || keeps(&timed.fault));
             plan
         };
         let plans = [cut(|_| false), cut(|fault| *fault == Fault::Heal), cut(|_| true)];
@@ -257,59 +252,55 @@ impl<'a> Search<'a> {
 
 /// Returns the time until which a simpler case may run. What is judged at the end of the run keeps the same end.
 pub(super) fn grace(case: &Trial, seen: &TrialResult) -> Nanos {
-    let end = case.plan.schedule().end;
+    let end = case.plan.schedule.end;
     if seen.at >= end { end } else { end.max((seen.at + seen.at / 2 + GRACE).div_ceil(TENTH) * TENTH) }
 }
 
 /// Returns the plans without each group of `size` consecutive faults.
-fn without_chunks(plan: &RunPlan, size: usize) -> Vec<RunPlan> {
-    let count = plan.schedule().faults.len();
-    let without = |from: usize| {
-        changed(plan, |plan| drop(plan.schedule_mut().faults.drain(from..(from + size).min(count))))
-    };
+fn without_chunks(plan: &Plan, size: usize) -> Vec<Plan> {
+    let count = plan.schedule.faults.len();
+    let without =
+        |from: usize| changed(plan, |plan| drop(plan.schedule.faults.drain(from..(from + size).min(count))));
     (0..count).step_by(size).map(without).collect()
 }
 
 /// Returns the plans without each pair of faults.
-fn without_pairs(plan: &RunPlan) -> Vec<RunPlan> {
-    let count = plan.schedule().faults.len();
+fn without_pairs(plan: &Plan) -> Vec<Plan> {
+    let count = plan.schedule.faults.len();
     if count > PAIRS {
         return Vec::new();
     }
     let pairs = (0..count).flat_map(|first| (first + 1..count).map(move |second| (first, second)));
     let without = |(first, second): (usize, usize)| {
         let mut plan = plan.clone();
-        plan.schedule_mut().faults.remove(second);
-        plan.schedule_mut().faults.remove(first);
+        plan.schedule.faults.remove(second);
+        plan.schedule.faults.remove(first);
         plan
     };
     pairs.map(without).collect()
 }
 
 /// Returns the plans in which one node is isolated instead of several of its links cut.
-fn with_gathered(plan: &RunPlan) -> Vec<RunPlan> {
-    let schedule = plan.schedule();
+fn with_gathered(plan: &Plan) -> Vec<Plan> {
+    let schedule = &plan.schedule;
     let mut found = Vec::new();
     for node in 0..schedule.nodes {
-        let is_its = |timed: &&TimedFault| match timed.fault {
-            RunFault::Plain(
-                Fault::Sever { from, to, .. } | Fault::Clog { from, to, .. } | Fault::Flap { from, to, .. },
-            ) => from == node || to == node,
+        let is_its = |timed: &&Timed| match timed.fault {
+            Fault::Sever { from, to, .. } | Fault::Clog { from, to, .. } | Fault::Flap { from, to, .. } => {
+                from == node || to == node
+            }
             _ => false,
         };
-        let its: Vec<&TimedFault> = schedule.faults.iter().filter(is_its).collect();
+        let its: Vec<&Timed> = schedule.faults.iter().filter(is_its).collect();
         let (Some(first), true) = (its.first(), its.len() > 1) else { continue };
-        let end = its
-            .iter()
-            .map(|timed| timed.at + timed.fault.plain().and_then(Fault::lasts).unwrap_or_default())
-            .max();
+        let end = its.iter().map(|timed| timed.at + timed.fault.lasts().unwrap_or_default()).max();
         let lasts = end.unwrap_or_default() - first.at;
         for clients_too in [false, true] {
             let fault = Fault::Isolate { target: Target::Node(node), clients_too, lasts };
             let mut plan = plan.clone();
-            plan.schedule_mut().faults.retain(|timed| !is_its(&timed));
-            plan.schedule_mut().faults.push(TimedFault::new(first.at, fault));
-            plan.schedule_mut().faults.shared_sort_by_key(|timed| timed.at);
+            plan.schedule.faults.retain(|timed| !is_its(&timed));
+            plan.schedule.faults.push(Timed::new(first.at, fault));
+            plan.schedule.faults.shared_sort_by_key(|timed| timed.at);
             found.push(plan);
         }
     }
@@ -317,49 +308,44 @@ fn with_gathered(plan: &RunPlan) -> Vec<RunPlan> {
 }
 
 /// Returns the plans with two faults merged into one.
-fn with_merged(plan: &RunPlan) -> Vec<RunPlan> {
-    let faults = &plan.schedule().faults;
+fn with_merged(plan: &Plan) -> Vec<Plan> {
+    let faults = &plan.schedule.faults;
     let pairs =
         (0..faults.len()).flat_map(|first| (first + 1..faults.len()).map(move |second| (first, second)));
     let merged = |(first, second): (usize, usize)| {
         let between = faults[second].at.checked_sub(faults[first].at)?;
-        let fault =
-            faults::merged(faults[first].fault.plain()?, faults[second].fault.plain()?, between)?.into();
+        let fault = faults::merged(&faults[first].fault, &faults[second].fault, between)?;
         let mut plan = plan.clone();
-        plan.schedule_mut().faults[first].fault = fault;
-        plan.schedule_mut().faults.remove(second);
+        plan.schedule.faults[first].fault = fault;
+        plan.schedule.faults.remove(second);
         Some(plan)
     };
     pairs.filter_map(merged).collect()
 }
 
 /// Returns the plans with a calmer environment: network, devices, bursts, clocks.
-fn calmer(plan: &RunPlan) -> Vec<RunPlan> {
-    let with = |change: &dyn Fn(&mut RunPlan)| changed(plan, change);
-    let schedule = plan.schedule();
+fn calmer(plan: &Plan) -> Vec<Plan> {
+    let with = |change: &dyn Fn(&mut Plan)| changed(plan, change);
+    let schedule = &plan.schedule;
     let mut found = vec![with(&|plan| {
-        let schedule = plan.schedule_mut();
+        let schedule = &mut plan.schedule;
         schedule.network = super::case::CALM_NETWORK;
         schedule.disk = super::case::calm_disk();
         schedule.turns = Turns::default();
         schedule.clocks.clear();
     })];
-    found.push(with(&|plan| plan.schedule_mut().clocks.clear()));
-    found.push(with(&|plan| plan.schedule_mut().turns = Turns::default()));
+    found.push(with(&|plan| plan.schedule.clocks.clear()));
+    found.push(with(&|plan| plan.schedule.turns = Turns::default()));
     found.extend(
-        faults::networks(&schedule.network)
-            .into_iter()
-            .map(|n| with(&|plan| plan.schedule_mut().network = n)),
+        faults::networks(&schedule.network).into_iter().map(|n| with(&|plan| plan.schedule.network = n)),
     );
-    found.extend(
-        faults::disks(&schedule.disk).into_iter().map(|d| with(&|plan| plan.schedule_mut().disk = d)),
-    );
+    found.extend(faults::disks(&schedule.disk).into_iter().map(|d| with(&|plan| plan.schedule.disk = d)));
     for clock in 0..schedule.clocks.len() {
-        found.push(with(&|plan| plan.schedule_mut().clocks[clock] = seedfast_sim::Clock::default()));
+        found.push(with(&|plan| plan.schedule.clocks[clock] = seedfast_sim::Clock::default()));
     }
     // Perfect clocks at the end of the list can be omitted.
     found.push(with(&|plan| {
-        let clocks = &mut plan.schedule_mut().clocks;
+        let clocks = &mut plan.schedule.clocks;
         while clocks.last().is_some_and(|clock| *clock == seedfast_sim::Clock::default()) {
             clocks.pop();
         }
@@ -368,38 +354,38 @@ fn calmer(plan: &RunPlan) -> Vec<RunPlan> {
 }
 
 /// Returns the plans with calm numbers of the workload: all of them, then one by one.
-fn calmer_work(plan: &RunPlan, calm: &PlanNumbers) -> Vec<RunPlan> {
+fn calmer_work(plan: &Plan, calm: &PlanNumbers) -> Vec<Plan> {
     let calm = |name: &PlanKey| calm.get(name).copied().unwrap_or_default();
     let mut all = plan.clone();
-    all.numbers_mut().iter_mut().for_each(|(name, value)| *value = calm(name));
+    all.workload.iter_mut().for_each(|(name, value)| *value = calm(name));
     let one = |name: &PlanKey| with_number(plan, name, calm(name));
     std::iter::once(all).chain(plan.numbers_by_name().into_iter().map(|(key, _)| one(key))).collect()
 }
 
-fn with_number(plan: &RunPlan, name: &PlanKey, value: u64) -> RunPlan {
+fn with_number(plan: &Plan, name: &PlanKey, value: u64) -> Plan {
     changed(plan, |plan| plan.set(name.clone(), value))
 }
 
 /// Returns the plans with one simpler fault.
-fn simpler_faults(plan: &RunPlan) -> Vec<RunPlan> {
+fn simpler_faults(plan: &Plan) -> Vec<Plan> {
     let mut found = Vec::new();
-    for (index, timed) in plan.schedule().faults.iter().enumerate() {
-        for fault in faults::replacements(&timed.fault, plan.schedule()) {
-            found.push(changed(plan, |plan| plan.schedule_mut().faults[index].fault = fault));
+    for (index, timed) in plan.schedule.faults.iter().enumerate() {
+        for fault in faults::replacements(&timed.fault, &plan.schedule) {
+            found.push(changed(plan, |plan| plan.schedule.faults[index].fault = fault));
         }
     }
     found
 }
 
 /// Returns the plans in which one fault, and everything after it, is earlier.
-fn earlier(plan: &RunPlan) -> Vec<RunPlan> {
+fn earlier(plan: &Plan) -> Vec<Plan> {
     // Listed faults that were drawn follow the others, and have no time.
     let faults =
-        plan.schedule().faults.chunk_by(|first, second| first.at <= second.at).next().unwrap_or_default();
+        plan.schedule.faults.chunk_by(|first, second| first.at <= second.at).next().unwrap_or_default();
     let mut found = Vec::new();
     for index in 0..=faults.len() {
         let before = index.checked_sub(1).map_or(0, |before| faults[before].at);
-        let at = faults.get(index).map_or(plan.schedule().end, |timed| timed.at);
+        let at = faults.get(index).map_or(plan.schedule.end, |timed| timed.at);
         let gap = at - before;
         for divisor in [1, 2, 4, 8] {
             let shift = gap / divisor / STEP * STEP;
@@ -407,8 +393,8 @@ fn earlier(plan: &RunPlan) -> Vec<RunPlan> {
                 continue;
             }
             let mut plan = plan.clone();
-            plan.schedule_mut().faults[index..faults.len()].iter_mut().for_each(|timed| timed.at -= shift);
-            plan.schedule_mut().end = plan.schedule().end.saturating_sub(shift).max(1);
+            plan.schedule.faults[index..faults.len()].iter_mut().for_each(|timed| timed.at -= shift);
+            plan.schedule.end = plan.schedule.end.saturating_sub(shift).max(1);
             found.push(plan);
         }
     }
@@ -416,7 +402,7 @@ fn earlier(plan: &RunPlan) -> Vec<RunPlan> {
 }
 
 /// Returns the plans with one simpler number.
-fn rounder(plan: &RunPlan, calm: &PlanNumbers) -> Vec<RunPlan> {
+fn rounder(plan: &Plan, calm: &PlanNumbers) -> Vec<Plan> {
     let knobs = numbers::knobs(plan, calm);
     // A number of the workload may be a bit set.
     let bits = |name: &PlanKey, value: u64| {
@@ -424,7 +410,7 @@ fn rounder(plan: &RunPlan, calm: &PlanNumbers) -> Vec<RunPlan> {
         bits.map(|bit| with_number(plan, name, bit)).collect::<Vec<_>>()
     };
     let bits = plan.numbers_by_name().into_iter().flat_map(|(name, value)| bits(name, *value));
-    let with = |knob: &numbers::Knob| -> Vec<RunPlan> {
+    let with = |knob: &numbers::Knob| -> Vec<Plan> {
         numbers::simpler(knob.value, knob.calm).into_iter().map(|value| knob.with(plan, value)).collect()
     };
     bits.chain(knobs.iter().flat_map(with)).collect()
@@ -434,14 +420,14 @@ fn rounder(plan: &RunPlan, calm: &PlanNumbers) -> Vec<RunPlan> {
 mod tests {
     use super::*;
 
-    fn plan(count: u64) -> RunPlan {
-        let mut plan = RunPlan::default();
-        plan.schedule_mut().faults = (0..count).map(|at| TimedFault::new(at, Fault::Heal)).collect();
+    fn plan(count: u64) -> Plan {
+        let mut plan = Plan::default();
+        plan.schedule.faults = (0..count).map(|at| Timed::new(at, Fault::Heal)).collect();
         plan
     }
 
-    fn times(plans: &[RunPlan]) -> Vec<Vec<u64>> {
-        let of = |plan: &RunPlan| plan.schedule().faults.iter().map(|timed| timed.at).collect();
+    fn times(plans: &[Plan]) -> Vec<Vec<u64>> {
+        let of = |plan: &Plan| plan.schedule.faults.iter().map(|timed| timed.at).collect();
         plans.iter().map(of).collect()
     }
 
@@ -456,33 +442,33 @@ mod tests {
     #[test]
     fn several_cut_links_of_a_node_become_an_isolated_node() {
         let mut plan = plan(0);
-        plan.schedule_mut().nodes = 3;
-        let sever = |at, from, to, lasts| TimedFault::new(at, Fault::Sever { from, to, lasts });
-        plan.schedule_mut().faults = vec![sever(1, 0, 1, 9), sever(2, 1, 2, 9), sever(3, 2, 0, 3)];
+        plan.schedule.nodes = 3;
+        let sever = |at, from, to, lasts| Timed::new(at, Fault::Sever { from, to, lasts });
+        plan.schedule.faults = vec![sever(1, 0, 1, 9), sever(2, 1, 2, 9), sever(3, 2, 0, 3)];
         let found = with_gathered(&plan);
         assert_eq!(found.len(), 6);
         let isolate = Fault::Isolate { target: Target::Node(1), clients_too: false, lasts: 10 };
-        let expected = [TimedFault::new(1, isolate), sever(3, 2, 0, 3)];
-        assert_eq!(found[2].schedule().faults, expected);
-        plan.schedule_mut().faults.truncate(1);
+        let expected = [Timed::new(1, isolate), sever(3, 2, 0, 3)];
+        assert_eq!(found[2].schedule.faults, expected);
+        plan.schedule.faults.truncate(1);
         assert!(with_gathered(&plan).is_empty());
     }
 
     #[test]
     fn listed_faults_behind_the_others_are_not_moved_or_merged() {
         let mut plan = plan(0);
-        plan.schedule_mut().end = STEP;
-        plan.schedule_mut().faults = [STEP, 0].map(|at| TimedFault::new(at, Fault::Heal)).to_vec();
+        plan.schedule.end = STEP;
+        plan.schedule.faults = [STEP, 0].map(|at| Timed::new(at, Fault::Heal)).to_vec();
         assert_eq!((times(&earlier(&plan)), with_merged(&plan)), (vec![vec![0, 0]], vec![]));
     }
 
     #[test]
     fn faults_after_a_gap_are_moved_together() {
         let mut plan = plan(0);
-        plan.schedule_mut().end = 5 * STEP;
-        plan.schedule_mut().faults = [STEP, 3 * STEP].map(|at| TimedFault::new(at, Fault::Heal)).to_vec();
+        plan.schedule.end = 5 * STEP;
+        plan.schedule.faults = [STEP, 3 * STEP].map(|at| Timed::new(at, Fault::Heal)).to_vec();
         let moved = earlier(&plan);
         assert_eq!(times(&moved)[..2], [[0, 2 * STEP], [STEP, STEP]]);
-        assert!(moved.iter().all(|moved| moved.schedule().end < plan.schedule().end));
+        assert!(moved.iter().all(|moved| moved.schedule.end < plan.schedule.end));
     }
 }

@@ -8,8 +8,7 @@ use super::cuts::{FEW_SEEDS, FaultFilter};
 use super::search::{Search, SearchEffort};
 use crate::base::user_error::UserError;
 use crate::explain::faults::is_same_kind;
-use seedfast_sim::__private::{RunFault, RunPlan, TimedFault};
-use seedfast_sim::{Fault, Scenario};
+use seedfast_sim::{Fault, Plan, Scenario, Timed};
 
 /// Number of faults up to which the usual passes are fast enough.
 const MANY: usize = 64;
@@ -22,7 +21,7 @@ const ALL_SEEDS: SearchEffort = SearchEffort::Quick { neighbours: usize::MAX };
 
 impl Search<'_> {
     pub(super) fn has_many_faults(&self) -> bool {
-        self.case.plan.schedule().faults.len() > MANY
+        self.case.plan.schedule.faults.len() > MANY
     }
 
     /// Like [`run`](Self::run), for such a plan. Its first runs have taken much of the time, so the deep rounds, of
@@ -31,11 +30,11 @@ impl Search<'_> {
         self.thin_out()?;
         self.repeat_rounds(SearchEffort::Plain)?;
         loop {
-            let before = self.case.plan.schedule().faults.len();
+            let before = self.case.plan.schedule.faults.len();
             self.effort = SearchEffort::Deep;
             self.round()?;
             self.repeat_rounds(SearchEffort::Plain)?;
-            if self.case.plan.schedule().faults.len() == before {
+            if self.case.plan.schedule.faults.len() == before {
                 return Ok(());
             }
         }
@@ -46,7 +45,7 @@ impl Search<'_> {
         self.settle()?;
         let mut frequent = kinds(&self.case.plan);
         frequent.retain(|(_, count)| *count > FEW);
-        let is_frequent: FaultFilter<'_> = &|_: &dyn Scenario, timed: &TimedFault| {
+        let is_frequent: FaultFilter<'_> = &|_: &dyn Scenario, timed: &Timed| {
             frequent.iter().any(|(kind, _)| is_same_kind(kind, &timed.fault))
         };
 
@@ -72,7 +71,7 @@ impl Search<'_> {
     }
 
     /// Returns the plans without each range of the chosen faults, the longest ranges first.
-    fn without_ranges(&self, filter: FaultFilter<'_>) -> Vec<RunPlan> {
+    fn without_ranges(&self, filter: FaultFilter<'_>) -> Vec<Plan> {
         let count = self.count(filter);
         let mut plans = Vec::new();
         for ranges in DIVISIONS {
@@ -86,9 +85,9 @@ impl Search<'_> {
 }
 
 /// Returns one fault of each kind but the heal, with the number of such faults.
-fn kinds(plan: &RunPlan) -> Vec<(RunFault, usize)> {
-    let mut kinds: Vec<(RunFault, usize)> = Vec::new();
-    for timed in plan.schedule().faults.iter().filter(|timed| timed.fault != Fault::Heal) {
+fn kinds(plan: &Plan) -> Vec<(Fault, usize)> {
+    let mut kinds: Vec<(Fault, usize)> = Vec::new();
+    for timed in plan.schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal) {
         match kinds.iter_mut().find(|(kind, _)| is_same_kind(kind, &timed.fault)) {
             Some((_, count)) => *count += 1,
             None => kinds.push((timed.fault.clone(), 1)),
@@ -98,9 +97,9 @@ fn kinds(plan: &RunPlan) -> Vec<(RunFault, usize)> {
 }
 
 /// Returns the plans without each frequent kind. The others stay for now, because they make the failure more likely.
-fn without_kinds(plan: &RunPlan) -> Vec<RunPlan> {
-    let without = |(kind, _): (RunFault, usize)| {
-        changed(plan, |plan| plan.schedule_mut().faults.retain(|timed| !is_same_kind(&kind, &timed.fault)))
+fn without_kinds(plan: &Plan) -> Vec<Plan> {
+    let without = |(kind, _): (Fault, usize)| {
+        changed(plan, |plan| plan.schedule.faults.retain(|timed| !is_same_kind(&kind, &timed.fault)))
     };
     kinds(plan).into_iter().filter(|(_, count)| *count > FEW).map(without).collect()
 }

@@ -5,9 +5,10 @@
 //! explicit plan. It may be edited by hand: the header contains a hash of what is run, so that a replay detects that
 //! the recorded verdict no longer applies.
 
+pub(crate) mod legacy;
+
 use crate::base::files;
 use crate::base::identity::BuildIdentity;
-use crate::base::layout;
 use crate::base::old_program;
 use crate::base::secrets;
 use crate::base::user_error::UserError;
@@ -17,29 +18,24 @@ use crate::store::machine::MachineRecord;
 use crate::store::recorded::RecordedEvents;
 use crate::store::scenario_files;
 use crate::store::written_plan::{self, WrittenPlan};
-use seedfast_sim::__private::{FailureIdentity, FailureRecord, RunPlan};
+use seedfast_sim::__private::{FailureIdentity, FailureRecord};
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{Outcome, Plan, Scenario};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
-pub use crate::compat::names::bundle::*;
 pub use crate::run::events::hash;
 pub use crate::store::inputs::ScenarioInputs;
 pub use crate::store::rate::FailureRate;
 
 /// The format that this build writes. It also reads those of all earlier builds.
-pub const FORMAT: i64 = 8;
-/// The first format that had a [`Bundle::rate`].
-pub const FORMAT_WITH_RATE: i64 = 3;
-/// The first format that shows the typed plan. The earlier ones have a serialised [`Plan`].
-pub(crate) const FORMAT_WITH_TYPED_PLAN: i64 = 7;
-/// The newest format that this build reads.
-pub const NEWEST_FORMAT: i64 = FORMAT;
+pub const FORMAT: i64 = 9;
 
 /// Everything that is saved about a failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Bundle {
     /// The format of the file that it was read from, or else [`FORMAT`].
     pub format: i64,
@@ -66,12 +62,12 @@ pub struct Bundle {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub finding: Option<FindingExtent>,
-    /// A hash of `scenario`, `seed` and `plan` as they were written.
+    /// A hash of `scenario`, `seed` and `plan` as this build writes them, unless they were edited.
     pub plan_hash: String,
     /// The build that ran the seed.
     pub build: BuildIdentity,
     /// The plan that is run.
-    #[serde(deserialize_with = "written_plan::read_any")]
+    #[serde(serialize_with = "written_plan::serialize", deserialize_with = "legacy::read_any_plan")]
     pub plan: Plan,
     /// The cluster file, and the hashes of executables and libraries; or the origin of a shrunk case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,6 +92,7 @@ pub struct FindingExtent {
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct SavedVerdict {
     /// The invariant that broke; absent if all held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -173,17 +170,13 @@ impl Bundle {
     ///
     /// # Errors
     /// If the plan holds something that the format cannot express.
-    pub fn new(scenario: &str, seed: u64, plan: Plan, outcome: Option<&Outcome>) -> Result<Self, UserError> {
-        Self::of_plan(scenario, seed, &RunPlan::of_released(&plan), outcome)
-    }
-
-    pub(crate) fn of_plan(
+    pub fn new(
         scenario: &str,
         seed: u64,
-        plan: &RunPlan,
+        mut plan: Plan,
         outcome: Option<&Outcome>,
     ) -> Result<Self, UserError> {
-        let plan = plan.released();
+        plan.schedule.gather_limits();
         Ok(Bundle {
             format: FORMAT,
             explored: None,
@@ -206,10 +199,10 @@ impl Bundle {
     pub(crate) fn of(
         scenario: &dyn Scenario,
         seed: u64,
-        plan: RunPlan,
+        plan: Plan,
         outcome: &Outcome,
     ) -> Result<Self, UserError> {
-        Ok(Bundle::of_plan(scenario.name(), seed, &plan, Some(outcome))?.with_inputs(scenario))
+        Ok(Bundle::new(scenario.name(), seed, plan, Some(outcome))?.with_inputs(scenario))
     }
 
     pub(crate) fn with_inputs(self, scenario: &dyn Scenario) -> Self {
@@ -263,18 +256,9 @@ impl Bundle {
         }
     }
 
-    /// Returns the same bundle in the format that this build writes, which can hold all fields.
-    pub(crate) fn in_current_format(self) -> Result<Self, UserError> {
-        // An earlier release may have spelled a fault differently, and the hash is that of the spelling.
-        let plan = self.run_plan().released();
-        let plan_hash =
-            if self.is_edited() { self.plan_hash } else { plan_hash(&self.scenario, self.seed, &plan)? };
-        Ok(Bundle { format: FORMAT, plan, plan_hash, ..self })
-    }
-
     /// Writes the file. The replay of one seed measures no rate, so it keeps that of the same failure in the former file.
     pub(crate) fn write(&self, path: &Path) -> Result<(), UserError> {
-        let mut bundle = self.clone().in_current_format()?;
+        let mut bundle = self.clone();
         // An exploration has no rates.
         if self.explored.is_none() {
             bundle.rate = self.rate.or_else(|| self.former_rate(path));
@@ -311,7 +295,7 @@ impl Bundle {
     /// Returns the text of a file with this name, whose first comment begins with `title`.
     pub(crate) fn text_titled(&self, title: &str, name: &str) -> Result<String, UserError> {
         let head = HeadText {
-            format: self.format,
+            format: FORMAT,
             scenario: &self.scenario,
             seed: self.seed,
             explored: self.explored,
@@ -325,11 +309,7 @@ impl Bundle {
         };
         let mut body = toml::to_string(&head).map_err(|error| unwritable(&error))?;
         body.push('\n');
-        let plan = match self.format {
-            FORMAT_WITH_TYPED_PLAN.. => written_plan::text("plan", &self.run_plan()),
-            _ => layout::table("plan", &self.plan),
-        };
-        body.push_str(&plan.map_err(|error| unwritable(&error))?);
+        body.push_str(&written_plan::text("plan", &self.plan).map_err(|error| unwritable(&error))?);
         if let Some(inputs) = &self.inputs {
             body.push_str(match inputs.code.is_empty() && inputs.has_origin() {
                 true => "\n# The origin of this shrunk case.\n",
@@ -360,13 +340,14 @@ impl Bundle {
         let head: BundleHeader = toml::from_str(text).map_err(|error| {
             UserError::new(format!("{name} is not a valid bundle: {}", located(&error, text)))
         })?;
-        match head.format {
-            Some(1..=NEWEST_FORMAT) => {}
+        let bundle = match head.format {
+            Some(FORMAT) => Self::parse(text),
+            Some(format @ 1..FORMAT) => legacy::parse(text, format),
             Some(other) => {
                 let commit = head.build.and_then(|build| build.commit);
                 let commit = commit.map_or_else(String::new, |commit| format!(" (commit {commit})"));
                 return Err(UserError::new(format!(
-                    "{name} is a bundle of format {other}, this build reads formats 1 to {NEWEST_FORMAT}; replay it with the \
+                    "{name} is a bundle of format {other}, this build reads formats 1 to {FORMAT}; replay it with the \
                      build that wrote it{commit}"
                 )));
             }
@@ -375,31 +356,27 @@ impl Bundle {
                     "{name} is not a valid bundle: it does not begin with a line such as `format = {FORMAT}`"
                 )));
             }
-        }
-        Self::parse(text, head.format >= Some(FORMAT_WITH_TYPED_PLAN))
-            .map_err(|why| UserError::new(format!("{name} cannot be replayed: {why}")))
+        };
+        bundle.map_err(|why| UserError::new(format!("{name} cannot be replayed: {why}")))
     }
 
-    fn parse(text: &str, has_typed_plan: bool) -> Result<Self, String> {
-        #[derive(Deserialize)]
-        struct OnlyPlan<P> {
-            plan: P,
-        }
-        let invalid = |error: toml::de::Error| located(&error, text);
-        // Read by its format, a plan has errors with their lines.
-        let plan = match has_typed_plan {
-            true => {
-                toml::from_str::<OnlyPlan<WrittenPlan>>(text).map_err(invalid)?.plan.into_plan()?.released()
-            }
-            false => toml::from_str::<OnlyPlan<Plan>>(text).map_err(invalid)?.plan,
-        };
-        let bundle = Bundle { plan, ..toml::from_str(text).map_err(invalid)? };
-        let schedule = bundle.run_plan().into_schedule();
-        // What a scenario has drawn always replays.
-        if schedule.has_triggers() && bundle.is_edited() {
-            if has_typed_plan { schedule.check_triggers()? } else { schedule.check_detached_limits()? }
+    fn parse(text: &str) -> Result<Self, String> {
+        let plan = read_plan::<WrittenPlan>(text)?.into_plan()?;
+        let bundle = Self::around(plan, text)?;
+        if bundle.has_edited_triggers() {
+            bundle.plan.schedule.check_triggers()?;
         }
         Ok(bundle)
+    }
+
+    /// Reads all of a bundle but its plan.
+    fn around(plan: Plan, text: &str) -> Result<Self, String> {
+        Ok(Bundle { plan, ..toml::from_str(text).map_err(|error| located(&error, text))? })
+    }
+
+    /// Whether its triggers need a check. What a scenario has drawn always replays.
+    fn has_edited_triggers(&self) -> bool {
+        self.plan.schedule.has_triggers() && self.is_edited()
     }
 
     /// Reads a bundle from a file.
@@ -444,9 +421,22 @@ pub(crate) fn schedule_stem(scenario: &str, number: u64) -> String {
 
 /// Returns a hash of everything that determines what a replay runs.
 pub(super) fn plan_hash(scenario: &str, seed: u64, plan: &Plan) -> Result<String, UserError> {
-    let plan = toml::to_string(plan).map_err(|error| unwritable(&error))?;
+    let plan = written_plan::text("plan", plan).map_err(|error| unwritable(&error))?;
+    Ok(hash_of_text(scenario, seed, &plan))
+}
+
+fn hash_of_text(scenario: &str, seed: u64, plan: &str) -> String {
     let text = format!("{scenario}\n{seed}\n{plan}");
-    Ok(format!("{:016x}", seedfast_boundary::checksum::xxh3_64(text.as_bytes())))
+    format!("{:016x}", seedfast_boundary::checksum::xxh3_64(text.as_bytes()))
+}
+
+/// Reads only the plan of a bundle. With the type of its format, errors have their lines.
+fn read_plan<P: DeserializeOwned>(text: &str) -> Result<P, String> {
+    #[derive(Deserialize)]
+    struct OnlyPlan<P> {
+        plan: P,
+    }
+    toml::from_str(text).map(|OnlyPlan { plan }| plan).map_err(|error| located(&error, text))
 }
 
 fn section(name: &str, contents: &impl Serialize) -> Result<String, UserError> {

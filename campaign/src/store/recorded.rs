@@ -14,8 +14,6 @@ use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_sim::trace::TraceReader;
 use serde::{Deserialize, Serialize};
 
-pub use crate::compat::names::recorded::*;
-
 /// Maximum size in bytes of the compressed events.
 pub const HEAD: usize = 48 << 10;
 /// Maximum number of marks.
@@ -234,8 +232,8 @@ mod tests {
 
     /// Returns the trace of a seed of the toy whose messages take `slower` nanoseconds longer from the beginning.
     fn trace(seed: u64, slower: u64) -> Vec<u8> {
-        let mut plan = TOY.plan_typed(4);
-        plan.schedule_mut().network.latency_max += slower;
+        let mut plan = TOY.plan(4);
+        plan.schedule.network.latency_max += slower;
         Subject { scenario: &TOY, seed, plan: &plan }.record(&mut World::new()).expect("a valid plan").1
     }
 
@@ -311,7 +309,7 @@ mod tests {
     fn a_long_run_uses_bounded_space_and_late_differences_are_located() {
         let scenario =
             crate::store::scenarios::find(&seedfast_scenarios::all(), "standard").expect("there is one");
-        let subject = Subject { scenario, seed: 5, plan: &scenario.plan_typed(5) };
+        let subject = Subject { scenario, seed: 5, plan: &scenario.plan(5) };
         let (_, long) = subject.record(&mut World::new()).expect("a valid plan");
         let ends = ends(&long).expect("it decodes");
         assert!(ends.len() > MARKS, "too short for this test: {} events", ends.len());

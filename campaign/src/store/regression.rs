@@ -8,11 +8,11 @@ use crate::run::known::short_id;
 use crate::run::relatives::{FailureRelatives, RunRelation};
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
-use crate::store::bundle::{Bundle, located, plan_hash, unwritable};
+use crate::store::bundle::{Bundle, legacy, located, plan_hash, unwritable};
 use crate::store::scenario_files;
 use crate::store::written_plan::{self, WrittenPlan};
-use seedfast_sim::__private::{RunPlan, RunSchedule};
-use seedfast_sim::{Nanos, Plan, Scenario};
+use seedfast_sim::__private::LegacyPlan;
+use seedfast_sim::{Nanos, Plan, Scenario, Schedule};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,18 +20,19 @@ use std::path::{Path, PathBuf};
 /// The directory that has one directory of regressions for each scenario or test.
 pub(crate) const DIRECTORY: &str = "seedfast-regressions";
 const EXTENSION: &str = "regression";
-const FORMAT: &str = "seedfast regression, format 1";
-/// The format that adds `unshrunk` and `search`, and writes plans as bundles do. Only protocols need it.
+/// The format with a [`LegacyPlan`].
+const FIRST_FORMAT: &str = "seedfast regression, format 1";
+/// The format that adds `unshrunk` and `search`, and writes plans as bundles do.
 const FORMAT_WITH_SEARCH: &str = "seedfast regression, format 2";
-/// The same, with the faults and the settings of a bundle of format 8.
-const NEWEST_FORMAT: &str = "seedfast regression, format 3";
+/// The format that this build writes: the same, with the faults and the settings of a bundle of format 8.
+const FORMAT: &str = "seedfast regression, format 3";
 /// Maximum number of words of the kind in the name of a file, and of characters of each.
 const NAME_WORDS: usize = 6;
 const WORD_LENGTH: usize = 20;
 
 /// A kept failure.
 pub(crate) struct Regression {
-    plan: RunPlan,
+    plan: Plan,
     pub(crate) search: Option<RegressionSearch>,
     failure: RegressionOrigin,
 }
@@ -91,7 +92,7 @@ pub(crate) fn directory_of(scenario: &str) -> PathBuf {
 
 impl FailureRelatives {
     pub(crate) fn unshrunk_hash(&self) -> Option<String> {
-        plan_hash("", self.unshrunk.seed, &self.unshrunk.plan.released()).ok()
+        plan_hash("", self.unshrunk.seed, &self.unshrunk.plan).ok()
     }
 }
 
@@ -110,7 +111,10 @@ impl Bundle {
     /// Whether its rate of variations is that of these relatives. After an edit of the timers, a seed draws another plan.
     pub(crate) fn has_measured(&self, relatives: &FailureRelatives) -> bool {
         let stored = self.inputs.as_ref().and_then(|inputs| inputs.unshrunk_hash.clone());
-        stored.is_some() && stored == relatives.unshrunk_hash()
+        let Trial { seed, plan } = &relatives.unshrunk;
+        stored.is_some()
+            && (stored == relatives.unshrunk_hash()
+                || stored == legacy::hash("", *seed, &LegacyPlan::of(plan)))
     }
 
     /// Returns the relatives of its failure, unless that is one of programs, whose runs are too slow for a search.
@@ -122,7 +126,7 @@ impl Bundle {
         let unshrunk = Trial { seed, plan: execute::plan(scenario, seed).ok()? };
         Some(FailureRelatives {
             scenario,
-            shrunk: Trial { seed: self.seed, plan: self.run_plan() },
+            shrunk: Trial { seed: self.seed, plan: self.plan.clone() },
             unshrunk,
         })
     }
@@ -146,12 +150,11 @@ impl Regression {
 
     pub(crate) fn set_search(&mut self, search: RegressionSearch) {
         self.search = Some(search);
-        NEWEST_FORMAT.clone_into(&mut self.failure.format);
     }
 
     fn plans_text(&self) -> Result<String, toml::ser::Error> {
         let Some(RegressionSearch { unshrunk, .. }) = &self.search else {
-            return layout::table("plan", &self.plan.released());
+            return written_plan::text("plan", &self.plan);
         };
         Ok([written_plan::text("plan", &self.plan)?, written_plan::text("unshrunk", &unshrunk.plan)?]
             .join("\n"))
@@ -262,26 +265,24 @@ impl Regression {
         let invalid = |error: toml::de::Error| damaged(located(&error, &text));
         let format = toml::from_str::<AnyFile>(&text).map_err(invalid)?.failure.format;
         match format.as_str() {
-            FORMAT => Self::of_file(toml::from_str(&text).map_err(invalid)?, |plan: Plan| {
-                plan.schedule.check().map(|()| RunPlan::of_released(&plan))
+            FIRST_FORMAT => Self::of_file(toml::from_str(&text).map_err(invalid)?, |plan: LegacyPlan| {
+                let plan = plan.into_plan();
+                plan.schedule.check().map(|()| plan)
             })
             .map_err(damaged),
-            FORMAT_WITH_SEARCH | NEWEST_FORMAT => {
+            FORMAT_WITH_SEARCH | FORMAT => {
                 Self::of_file(toml::from_str(&text).map_err(invalid)?, |plan: WrittenPlan| {
-                    plan.into_plan().and_then(|plan| plan.schedule().check().map(|()| plan))
+                    plan.into_plan().and_then(|plan| plan.schedule.check().map(|()| plan))
                 })
                 .map_err(damaged)
             }
             _ => Err(format!(
-                "it is `{format}`, and this build reads up to `{NEWEST_FORMAT}`; use the build that wrote it"
+                "it is `{format}`, and this build reads up to `{FORMAT}`; use the build that wrote it"
             )),
         }
     }
 
-    fn of_file<P>(
-        file: RegressionFile<P>,
-        checked: fn(P) -> Result<RunPlan, String>,
-    ) -> Result<Self, String> {
+    fn of_file<P>(file: RegressionFile<P>, checked: fn(P) -> Result<Plan, String>) -> Result<Self, String> {
         let search = match (file.unshrunk, file.search) {
             (Some(plan), Some(WrittenSearch { unshrunk_seed: seed, runs })) => {
                 Some(RegressionSearch { unshrunk: Trial { seed, plan: checked(plan)? }, runs })
@@ -303,7 +304,7 @@ impl Regression {
         let present = scenario.node_names();
         let mut case = self.stored_case();
         if *nodes != present
-            && (scenario.executor().is_none() || !renumber(case.plan.schedule_mut(), nodes, &present))
+            && (scenario.executor().is_none() || !renumber(&mut case.plan.schedule, nodes, &present))
         {
             return Err(format!(
                 "its faults are for the nodes [{}], not for [{}]",
@@ -316,18 +317,17 @@ impl Regression {
         }
 
         // Numbers may have been added to the cluster, or removed.
-        let mut numbers =
-            execute::plan(scenario, *seed).map_err(UserError::without_advice)?.numbers().clone();
+        let mut numbers = execute::plan(scenario, *seed).map_err(UserError::without_advice)?.workload.clone();
         // The seed may draw another test of a suite by now.
         numbers.retain(|key, _| key.test().is_none());
-        for (key, value) in case.plan.numbers() {
+        for (key, value) in &case.plan.workload {
             if key.test().is_some() || numbers.contains_key(key) {
                 numbers.insert(key.clone(), *value);
             }
         }
-        *case.plan.numbers_mut() = numbers;
+        case.plan.workload = numbers;
         let (former, warm_up) = former.zip(variation::warm_up(scenario)).unwrap_or_default();
-        let schedule = case.plan.schedule_mut();
+        let schedule = &mut case.plan.schedule;
         for at in schedule.faults.iter_mut().map(|timed| &mut timed.at).chain([&mut schedule.end]) {
             if *at > 0 && *at >= former {
                 *at = *at - former + warm_up;
@@ -338,7 +338,7 @@ impl Regression {
 }
 
 /// Adapts a schedule to nodes that were added or reordered. Returns whether that is possible.
-fn renumber(schedule: &mut RunSchedule, former: &[String], present: &[String]) -> bool {
+fn renumber(schedule: &mut Schedule, former: &[String], present: &[String]) -> bool {
     let places = Vec::from_iter(former.iter().map_while(|name| present.iter().position(|own| own == name)));
     if places.len() != usize::from(schedule.nodes) || schedule.clients > 0 {
         return false;
@@ -347,9 +347,9 @@ fn renumber(schedule: &mut RunSchedule, former: &[String], present: &[String]) -
     let clocks = std::mem::replace(&mut schedule.clocks, vec![Default::default(); present.len()]);
     clocks.into_iter().zip(&places).for_each(|(clock, place)| schedule.clocks[*place] = clock);
     for timed in &mut schedule.faults {
-        timed.fault.each_endpoint(&mut |node| {
-            *node = places.get(usize::from(*node)).map_or(*node, |place| *place as u8)
-        });
+        timed
+            .fault
+            .each_endpoint(|node| *node = places.get(usize::from(*node)).map_or(*node, |place| *place as u8));
     }
     schedule.check().is_ok()
 }

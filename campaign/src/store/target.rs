@@ -10,15 +10,15 @@ use crate::run::execute;
 use crate::run::failure_kind::FailureKind;
 use crate::store::bundle::{Bundle, SavedVerdict};
 use crate::store::{scenario_files, scenarios};
-use seedfast_sim::__private::{PlanKey, RunPlan};
-use seedfast_sim::Scenario;
+use seedfast_sim::__private::PlanKey;
+use seedfast_sim::{Plan, Scenario};
 use std::path::Path;
 
 /// The run to replay.
 pub(crate) struct ReplayTarget {
     pub(crate) scenario: &'static dyn Scenario,
     pub(crate) seed: u64,
-    pub(crate) plan: RunPlan,
+    pub(crate) plan: Plan,
     /// The bundle from which the run was read, if any.
     pub(crate) bundle: Option<Bundle>,
 }
@@ -32,7 +32,7 @@ impl ReplayTarget {
 
 impl Bundle {
     fn is_directed(&self) -> bool {
-        self.run_plan().has(&PlanKey::Directed)
+        self.plan.clone().has(&PlanKey::Directed)
     }
 
     /// Checks that the command line names an old program if the run had one, and only then. Returns the labels of both if
@@ -119,7 +119,7 @@ fn of_bundle(scenario: &'static dyn Scenario, bundle: Bundle, what: &str) -> Res
     bundle.plan.schedule.check().map_err(|why| {
         UserError::new(format!("{what}: its plan cannot be run: {why}; correct it by hand"))
     })?;
-    Ok(ReplayTarget { scenario, seed: bundle.seed, plan: bundle.run_plan(), bundle: Some(bundle) })
+    Ok(ReplayTarget { scenario, seed: bundle.seed, plan: bundle.plan.clone(), bundle: Some(bundle) })
 }
 
 /// Prints in which parts the build and the files of a bundle differ from those here, and whether the bundle was edited.

@@ -17,9 +17,9 @@
 use super::written_times::{with_units, without_units};
 use crate::base::exact_time::{TIME_UNITS, TimeUnit, exact_down_to};
 use crate::base::layout;
-use seedfast_sim::__private::{PlanKey, PlanNumbers, RunPlan, RunSchedule, TimedFault};
-use seedfast_sim::Plan;
+use seedfast_sim::__private::{PlanKey, PlanNumbers};
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{Plan, Schedule, Timed};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value, json};
@@ -43,16 +43,25 @@ const FIRST: [&str; 13] = [
 const LAST: [&str; 4] = ["moment", "clock", "fault", "limits"];
 
 /// Formats a plan as the table `name`.
-pub(super) fn text(name: &str, plan: &RunPlan) -> Result<String, toml::ser::Error> {
+pub(super) fn text(name: &str, plan: &Plan) -> Result<String, toml::ser::Error> {
+    layout::table(name, &InReadingOrder(&table_of(plan)))
+}
+
+/// Serialises a plan as that table.
+pub(super) fn serialize<S: Serializer>(plan: &Plan, to: S) -> Result<S::Ok, S::Error> {
+    InReadingOrder(&table_of(plan)).serialize(to)
+}
+
+fn table_of(plan: &Plan) -> Value {
     let (parameters, settings): (PlanNumbers, PlanNumbers) =
-        plan.numbers().clone().into_iter().partition(|(key, _)| matches!(key, PlanKey::Parameter(_)));
-    let mut table = json!({ "schedule": with_units(plan.schedule(), with_unit) });
+        plan.workload.clone().into_iter().partition(|(key, _)| matches!(key, PlanKey::Parameter(_)));
+    let mut table = json!({ "schedule": with_units(&plan.schedule, with_unit) });
     for (name, numbers) in [("parameters", parameters), ("settings", settings)] {
         if !numbers.is_empty() {
             table[name] = json!(numbers);
         }
     }
-    layout::table(name, &InReadingOrder(&table))
+    table
 }
 
 struct InReadingOrder<'a>(&'a Value);
@@ -118,27 +127,17 @@ struct WrittenSchedule {
 struct WrittenFault {
     /// Flattened, it is converted while its table is read, so that an error has the line of that table.
     #[serde(flatten, deserialize_with = "read_fault")]
-    timed: TimedFault,
+    timed: Timed,
 }
 
-fn read_fault<'de, D: Deserializer<'de>>(from: D) -> Result<TimedFault, D::Error> {
+fn read_fault<'de, D: Deserializer<'de>>(from: D) -> Result<Timed, D::Error> {
     let fields = Map::deserialize(from)?.into();
-    let fields = without_units(&fields, TimedFault::each_time, nanos_of).map_err(D::Error::custom)?;
+    let fields = without_units(&fields, Timed::each_time, nanos_of).map_err(D::Error::custom)?;
     serde_json::from_value(fields).map_err(Error::custom)
 }
 
-/// Reads the plan of a bundle of any format.
-pub(super) fn read_any<'de, D: Deserializer<'de>>(from: D) -> Result<Plan, D::Error> {
-    let table = Value::deserialize(from)?;
-    serde_json::from_value(table.clone()).or_else(|as_released| {
-        let written: WrittenPlan =
-            serde_json::from_value(table).map_err(|_| D::Error::custom(as_released))?;
-        written.into_plan().map(|plan| plan.released()).map_err(Error::custom)
-    })
-}
-
 impl WrittenPlan {
-    pub(super) fn into_plan(self) -> Result<RunPlan, String> {
+    pub(super) fn into_plan(self) -> Result<Plan, String> {
         let WrittenPlan { mut parameters, mut settings, schedule: WrittenSchedule { fault, world } } = self;
         if let Some(key) = settings.keys().find(|key| matches!(key, PlanKey::Parameter(_))) {
             return Err(format!(
@@ -152,13 +151,13 @@ impl WrittenPlan {
         }
         let mut schedule = read_world(world).map_err(|why| format!("[plan.schedule]: {why}"))?;
         schedule.faults = fault.into_iter().map(|fault| fault.timed).collect();
-        // A released plan would have an invalid limit as a fault of its own.
+        // Listed among the faults, an invalid limit would pass for a fault of its own.
         if schedule.has_triggers() {
             schedule.check()?;
         }
         parameters.append(&mut settings);
-        let plan = RunPlan::new(schedule, parameters);
-        let of_program = plan.schedule().faults.iter().find(|timed| timed.fault.program().is_some());
+        let plan = Plan::new(schedule, parameters);
+        let of_program = plan.schedule.faults.iter().find(|timed| timed.fault.program().is_some());
         match of_program.filter(|_| !plan.has_programs()) {
             Some(timed) => Err(format!(
                 "the fault at {} needs a program, and this plan is for a protocol: choose another `kind`",
@@ -169,13 +168,13 @@ impl WrittenPlan {
     }
 }
 
-fn read_world(fields: Map<String, Value>) -> Result<RunSchedule, String> {
-    let world = without_units(&fields.into(), RunSchedule::each_time, nanos_of)?;
+fn read_world(fields: Map<String, Value>) -> Result<Schedule, String> {
+    let world = without_units(&fields.into(), Schedule::each_time, nanos_of)?;
     // Serde does not name the field whose value is wrong.
     for (name, value) in world.as_object().into_iter().flatten() {
-        let mut alone = json!(RunSchedule::default());
+        let mut alone = json!(Schedule::default());
         alone[name] = value.clone();
-        serde_json::from_value::<RunSchedule>(alone).map_err(|why| format!("`{name}`: {why}"))?;
+        serde_json::from_value::<Schedule>(alone).map_err(|why| format!("`{name}`: {why}"))?;
     }
     serde_json::from_value(world).map_err(|why| why.to_string())
 }
@@ -185,7 +184,7 @@ mod tests {
     use super::*;
     use crate::store::written_times::scalars;
 
-    fn fault_of(table: &str) -> Result<TimedFault, String> {
+    fn fault_of(table: &str) -> Result<Timed, String> {
         toml::from_str::<WrittenFault>(&format!("at = '1s'\n{}", table.replace("; ", "\n")))
             .map(|written| written.timed)
             .map_err(|why| why.message().to_owned())
@@ -213,7 +212,7 @@ mod tests {
              place = { caller = 0, server = 1, stream = 2, request = 3, reply = 4 }",
         ];
         for table in tables {
-            let schedule = RunSchedule { faults: vec![fault_of(table).unwrap()], ..RunSchedule::default() };
+            let schedule = Schedule { faults: vec![fault_of(table).unwrap()], ..Schedule::default() };
             let written = with_units(&schedule, with_unit);
             let read: Value = toml::from_str(&table.replace("; ", "\n")).unwrap();
             for (pointer, value) in scalars(&read, "/fault/0") {

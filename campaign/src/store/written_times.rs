@@ -3,8 +3,7 @@
 //! A fault describes its times as references to its fields, and serde decides where those are in the table. So this
 //! file changes them on one side, and looks for the change on the other.
 
-use seedfast_sim::__private::RunSchedule;
-use seedfast_sim::Nanos;
+use seedfast_sim::{Nanos, Schedule};
 use serde::de::DeserializeOwned;
 use serde_json::{Number, Value, json};
 
@@ -34,7 +33,7 @@ fn replace(table: &mut Value, pointer: &str, value: impl Into<Value>) {
 }
 
 /// Returns the table of a schedule, with its times formatted.
-pub(super) fn with_units(schedule: &RunSchedule, format: fn(i128) -> String) -> Value {
+pub(super) fn with_units(schedule: &Schedule, format: fn(i128) -> String) -> Value {
     let mut inverted = schedule.clone();
     inverted.each_time(&mut |time| *time = !*time);
     let inverted = json!(inverted);

@@ -55,7 +55,7 @@ fn a_single_seed_writes_its_events_and_its_picture() {
 fn a_test_tries_its_regressions_before_its_seeds() {
     for (toy, is_broken) in [(TOY_DOUBLE_VOTE, true), (TOY, false)] {
         let kept = tempfile::tempdir().expect("a temporary directory");
-        let case = Trial { seed: 26, plan: toy.plan_typed(26) };
+        let case = Trial { seed: 26, plan: toy.plan(26) };
         regression::Regression::new(&toy, "T1".into(), case).write(kept.path()).expect("it is writable");
         let directories = RegressionDirectories::of_test(&toy, kept.path());
         let report = check(toy).campaign_after(&[directories], 0, 1).expect("it runs");
@@ -77,7 +77,7 @@ fn a_test_tries_what_a_program_has_kept_but_not_what_another_test_has() {
         for manifest in ["Cargo.toml", "crate/Cargo.toml"] {
             std::fs::write(root.join(manifest), "").expect("it is writable");
         }
-        let case = Trial { seed: 26, plan: toy.plan_typed(26) };
+        let case = Trial { seed: 26, plan: toy.plan(26) };
         let kept = regression::Regression::new(&toy, "T1".into(), case);
         kept.write(&root.join(directory)).expect("it is writable");
         let directories =
@@ -99,7 +99,7 @@ fn a_regression_of_a_protocol_finds_a_bug_that_rarely_recurs() {
         execute(&mut World::new(), &toy, *seed, plan, &mut NoTrace).expect("it runs").broken.is_some()
     };
     let recurs_late = |case: &Trial| (0..200).find(|number| fails(&redrawn(case, *number))) > Some(50);
-    let mut cases = (0..1_000).map(|seed| Trial { seed, plan: toy.plan_typed(seed) });
+    let mut cases = (0..1_000).map(|seed| Trial { seed, plan: toy.plan(seed) });
     let case = cases.find(|case| !fails(case) && recurs_late(case)).expect("some plans rarely fail");
 
     let kept = tempfile::tempdir().expect("a temporary directory");

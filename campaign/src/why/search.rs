@@ -104,7 +104,7 @@ impl BranchSearch<'_> {
         let ExaminedFailure { case, instants, .. } = self.failure;
         let before = |time: Nanos| instants.partition_point(|instant| *instant < time);
         let mut faults: BTreeSet<_> =
-            case.plan.schedule().faults.iter().map(|timed| before(timed.at)).collect();
+            case.plan.schedule.faults.iter().map(|timed| before(timed.at)).collect();
         faults.remove(&instants.len());
         let stride = faults.len().div_ceil(SURVEY).max(1);
         (1..SURVEY)

@@ -6,20 +6,26 @@ use crate::run::{events, variation};
 use seedfast_boundary::{Input, Now, Outbox, Process};
 use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_scenarios::toy::TOY_DOUBLE_VOTE;
-use seedfast_sim::__private::{PlanRun, run_plan};
+use seedfast_sim::__private::run_plan;
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::trace::Memory;
-use seedfast_sim::{Scenario, World};
+use seedfast_sim::{RunRequest, Scenario, World};
 
 #[test]
 fn a_branch_has_the_same_events_until_its_time_and_others_after_it() {
     let events = |(case, branch): (Trial, _)| {
         let (mut scene, mut trace) =
-            (TOY_DOUBLE_VOTE.scene_typed(&case.plan, case.seed).unwrap(), Memory::default());
-        run_plan(&mut World::new(), PlanRun::whole(case.seed, &case.plan), branch, &mut *scene, &mut trace);
+            (TOY_DOUBLE_VOTE.scene(&case.plan, case.seed).unwrap(), Memory::default());
+        run_plan(
+            &mut World::new(),
+            RunRequest::whole(case.seed, &case.plan),
+            branch,
+            &mut *scene,
+            &mut trace,
+        );
         events::read(&trace.0).map(|event| (event.at.as_nanos(), format!("{event:?}"))).collect::<Vec<_>>()
     };
-    let case = Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan_typed(26) };
+    let case = Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan(26) };
     let original = events((case.clone(), None));
     for (after, _) in original[..original.len() / 2].iter().step_by(5) {
         let kept = original.partition_point(|(at, _)| at <= after);
@@ -39,8 +45,8 @@ fn every_branch_keeps_the_rule_of_the_triggers() {
         fn turn(&mut self, _: Now, _: Input, _: &mut Outbox) {}
     }
     let cluster = ProcessCluster::new("unstarted", 3, |_| UnstartedNode);
-    let mut cases = (0..1_000).map(|seed| Trial { seed, plan: cluster.plan_typed(seed) });
-    let case = cases.find(|case| case.plan.schedule().has_triggers()).unwrap();
+    let mut cases = (0..1_000).map(|seed| Trial { seed, plan: cluster.plan(seed) });
+    let case = cases.find(|case| case.plan.schedule.has_triggers()).unwrap();
     for after in [None, Some(0)] {
         assert_eq!(variation::branch(&cluster, &case, after, 1).0.plan, case.plan);
     }
@@ -80,11 +86,11 @@ fn a_step_is_found_after_a_decline_and_none_in_noise() {
 #[test]
 fn only_a_plan_that_was_cut_gets_more_time() {
     let scenario = seedfast_scenarios::all()[0];
-    let whole = Trial { seed: 1, plan: scenario.plan_typed(1) };
+    let whole = Trial { seed: 1, plan: scenario.plan(1) };
     assert!(variation::uncut(scenario, &whole).is_none());
     let mut cut = whole.clone();
-    cut.plan.schedule_mut().faults.clear();
-    cut.plan.schedule_mut().end = 1;
-    let longer = variation::uncut(scenario, &cut).unwrap().plan.into_schedule();
-    assert_eq!((longer.end, longer.faults.len()), (whole.plan.schedule().end, 1));
+    cut.plan.schedule.faults.clear();
+    cut.plan.schedule.end = 1;
+    let longer = variation::uncut(scenario, &cut).unwrap().plan.schedule;
+    assert_eq!((longer.end, longer.faults.len()), (whole.plan.schedule.end, 1));
 }

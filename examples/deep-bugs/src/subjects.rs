@@ -5,9 +5,9 @@ use crate::raft::{self, RaftBug, SmallRaft};
 use crate::{examples, full_raft, leaderless, naive, protocols, vr, zab};
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_boundary::{PeerSet, Process};
-use seedfast_sim::__private::{PlanRun, run_plan};
+use seedfast_sim::__private::{run_plan};
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{Scenario, World};
+use seedfast_sim::{Scenario, World, RunRequest};
 use seedfast_typed::{Typed, TypedProcess};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -156,11 +156,11 @@ pub fn on_seedfast(scenario: impl Scenario + 'static) -> SeedRunner {
     Box::new(move |world, seed| run_seed(&scenario, world, seed))
 }
 
-/// Runs a seed as a campaign does, without the conversion to a released plan.
+/// Runs a seed as a campaign does.
 fn run_seed(scenario: &dyn Scenario, world: &mut World, seed: u64) -> SeedResult {
-    let plan = scenario.plan_typed(seed);
-    let mut scene = scenario.scene_typed(&plan, seed).expect("a scenario accepts its own plans");
-    let outcome = run_plan(world, PlanRun::whole(seed, &plan), None, &mut *scene, &mut NoTrace).outcome;
+    let plan = scenario.plan(seed);
+    let mut scene = scenario.scene(&plan, seed).expect("a scenario accepts its own plans");
+    let outcome = run_plan(world, RunRequest::whole(seed, &plan), None, &mut *scene, &mut NoTrace).outcome;
     let violation =
         outcome.broken.map(|broken| format!("{}: {}", broken.violation.invariant, broken.violation.what));
     SeedResult { violation, events: outcome.events }

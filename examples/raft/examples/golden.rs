@@ -5,10 +5,10 @@ use raft::simulation::{returned, simulated};
 use seedfast::Edition;
 use seedfast::prelude::*;
 use seedfast::simulation::harness::__private::SEED_KINDS;
-use seedfast::simulation::world::__private::{OperatorVerb, PlanKey, PlanRun, RunPlan, run_plan};
-use seedfast::simulation::world::World;
+use seedfast::simulation::world::__private::{OperatorVerb, PlanKey, run_plan};
 use seedfast::simulation::world::strike::StrikeEffect;
 use seedfast::simulation::world::trace::NoTrace;
+use seedfast::simulation::world::{Plan, RunRequest, World};
 
 /// The rarest kind has about one seed in 600.
 const MAX_SEEDS: u64 = 20_000;
@@ -52,19 +52,19 @@ fn main() {
     });
 }
 
-fn has_step(plan: &RunPlan, verb: OperatorVerb) -> bool {
-    let mut effects = plan.schedule().faults.iter().filter_map(|timed| timed.fault.effect());
+fn has_step(plan: &Plan, verb: OperatorVerb) -> bool {
+    let mut effects = plan.schedule.faults.iter().filter_map(|timed| timed.fault.effect());
     effects.any(|effect| matches!(effect, StrikeEffect::Operator(step) if step.does == verb))
 }
 
 /// Prints the hash of the first seed whose plan is wanted.
-fn print_first(label: &str, protocols: &[&dyn Scenario], is_wanted: impl Fn(&RunPlan) -> bool) {
+fn print_first(label: &str, protocols: &[&dyn Scenario], is_wanted: impl Fn(&Plan) -> bool) {
     let (protocol, seed, plan) = (0..MAX_SEEDS)
-        .flat_map(|seed| protocols.iter().map(move |protocol| (protocol, seed, protocol.plan_typed(seed))))
+        .flat_map(|seed| protocols.iter().map(move |protocol| (protocol, seed, protocol.plan(seed))))
         .find(|(.., plan)| is_wanted(plan))
         .unwrap_or_else(|| panic!("no seed has `{label}`: add a protocol that meets its conditions"));
-    let mut scene = protocol.scene_typed(&plan, seed).expect("a drawn plan is valid");
-    let run = run_plan(&mut World::new(), PlanRun::whole(seed, &plan), None, &mut *scene, &mut NoTrace);
+    let mut scene = protocol.scene(&plan, seed).expect("a drawn plan is valid");
+    let run = run_plan(&mut World::new(), RunRequest::whole(seed, &plan), None, &mut *scene, &mut NoTrace);
     assert_eq!(run.outcome.broken, None, "seed {seed} of `{}`", protocol.name());
     println!("{} {seed} {label}: {:032x}", protocol.name(), run.outcome.trace_hash);
 }

@@ -3,9 +3,9 @@
 use super::LastingFault;
 use super::declared::{FaultAssumptions, leaves_one};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::{FaultDescription, NodeOutage, RunFault};
+use seedfast_sim::__private::{FaultDescription, NodeOutage};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::{Impairment, Target};
+use seedfast_sim::{Fault, Impairment, Target};
 
 /// Returns the memberships that may be in effect now or later, or at least those in which the given nodes weigh most.
 type PossibleMembers<'a> = &'a dyn Fn(PeerSet) -> Vec<PeerSet>;
@@ -50,7 +50,7 @@ pub struct FaultBudget {
 
 impl FaultClaims {
     /// Adds a fault, and collects the nodes that it takes out of service and its impairments.
-    fn add(&mut self, fault: &RunFault, nodes: &mut PeerSet, lasting: &mut Vec<(NodeId, Impairment)>) {
+    fn add(&mut self, fault: &Fault, nodes: &mut PeerSet, lasting: &mut Vec<(NodeId, Impairment)>) {
         if let Some(group) = fault.effect().filter(|effect| effect.is_group()) {
             return group.parts().iter().for_each(|part| self.add(part, nodes, lasting));
         }
@@ -106,12 +106,7 @@ impl FaultBudget {
     }
 
     /// Decides whether a fault is injected now. `down` returns the nodes that are down or recovering.
-    pub fn admit(
-        &mut self,
-        fault: &RunFault,
-        down: &dyn Fn() -> PeerSet,
-        members: PossibleMembers<'_>,
-    ) -> bool {
+    pub fn admit(&mut self, fault: &Fault, down: &dyn Fn() -> PeerSet, members: PossibleMembers<'_>) -> bool {
         let (mut claims, mut nodes, mut lasting) = (self.claims, PeerSet::EMPTY, Vec::new());
         claims.add(fault, &mut nodes, &mut lasting);
         if nodes.is_empty() {

@@ -5,9 +5,8 @@ use super::search::ProtocolSearch;
 use super::shapes::shuffle;
 use super::{FaultShape, RuleSurface};
 use crate::sampler::{Draw, MILLI, SECOND};
-use seedfast_sim::__private::{RunFault, TimedFault};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Cut, Fault, Loss, Nanos, Ppm, Target};
+use seedfast_sim::{Cut, Fault, Loss, Nanos, Ppm, Target, Timed};
 use std::ops::Range;
 
 /// The number of faults of one kind beyond which they get rarer, so that a plan stays small.
@@ -30,8 +29,8 @@ impl RuleSurface<'_> {
 }
 
 impl ScheduleDraft<'_> {
-    pub(super) fn add(&mut self, at: Nanos, fault: impl Into<RunFault>) {
-        self.schedule.faults.push(TimedFault::new(at, fault));
+    pub(super) fn add(&mut self, at: Nanos, fault: impl Into<Fault>) {
+        self.schedule.faults.push(Timed::new(at, fault));
     }
 
     /// Divides the phases into periods of about some length, and leaves out the first of each, in which the cluster forms.

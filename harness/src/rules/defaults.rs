@@ -7,9 +7,8 @@ use super::drawing::ScheduleDraft;
 use super::{FaultRule, HostKind, RuleSurface};
 use crate::sampler::generic::{FaultFamily, early_time};
 use crate::sampler::{Draw, Draws, MILLI, SECOND, environment};
-use seedfast_sim::__private::{RunFault, TimedFault};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Clock, Disk, Fault, Nanos, Network, Target};
+use seedfast_sim::{Clock, Disk, Fault, Nanos, Network, Target, Timed};
 use std::ops::Range;
 
 /// The time for which one pace holds. A longer run has more rounds, so that faults come at a rate.
@@ -111,13 +110,13 @@ impl ScheduleDraft<'_> {
 
     pub(super) fn degrade_network(&mut self, network: Network, time: Range<Nanos>) {
         let fault = Fault::Degrade { from: None, to: None, network, lasts: time.end - time.start };
-        self.schedule.faults.push(TimedFault::new(time.start, fault));
+        self.schedule.faults.push(Timed::new(time.start, fault));
     }
 
     fn degrade_disks(&mut self, disk: Disk, time: Range<Nanos>) {
         for node in self.surface.servers(Some(FaultFamily::SlowDisks)) {
             let fault = Fault::DiskDegrade { target: Target::Node(node), disk, lasts: time.end - time.start };
-            self.schedule.faults.push(TimedFault::new(time.start, fault));
+            self.schedule.faults.push(Timed::new(time.start, fault));
         }
     }
 
@@ -211,7 +210,7 @@ impl ScheduleDraft<'_> {
         self.schedule.faults.shared_sort_by_key(|timed| timed.at);
         let mut sums = [0; 256];
         for timed in &mut self.schedule.faults {
-            if let RunFault::Plain(Fault::Step { target: Target::Node(node), by }) = &mut timed.fault {
+            if let Fault::Step { target: Target::Node(node), by } = &mut timed.fault {
                 let sum: &mut i64 = &mut sums[usize::from(*node)];
                 if (*sum + *by).abs() > FURTHEST_STEP {
                     *by = -*by;

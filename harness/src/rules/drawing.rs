@@ -5,10 +5,9 @@ use super::shapes::{StrikeSite, shuffle};
 use super::{FaultRole, FaultRule, FaultShape, RuleTrigger, nanos};
 use crate::sampler::generic::{FaultFamily, FaultMix};
 use crate::sampler::{Draw, Draws, MILLI, environment};
-use seedfast_sim::__private::{RunFault, RunSchedule, TimedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
-use seedfast_sim::{Fault, Nanos, Network, Target};
+use seedfast_sim::{Fault, Nanos, Network, Schedule, Target, Timed};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -84,7 +83,7 @@ impl FaultHost {
 }
 
 /// Draws the fault of a node for a shape that its kernel executes.
-pub type KernelFaults = Box<dyn Fn(FaultShape, Target, &mut Draw) -> Option<RunFault>>;
+pub type KernelFaults = Box<dyn Fn(FaultShape, Target, &mut Draw) -> Option<Fault>>;
 
 /// All that a schedule is drawn from.
 pub struct RuleSurface<'a> {
@@ -301,7 +300,7 @@ impl<'a> RuleSurface<'a> {
     }
 
     /// Draws a schedule without client endpoints.
-    pub fn schedule(&self, draws: &Draws) -> RunSchedule {
+    pub fn schedule(&self, draws: &Draws) -> Schedule {
         self.schedule_with(draws, &|draft| draft.add_defaults(draws))
     }
 
@@ -310,13 +309,13 @@ impl<'a> RuleSurface<'a> {
         &self,
         draws: &Draws,
         add_defaults: &dyn Fn(&mut ScheduleDraft<'_>),
-    ) -> RunSchedule {
-        let schedule = RunSchedule {
+    ) -> Schedule {
+        let schedule = Schedule {
             nodes: self.mix.nodes,
             end: self.mix.window.end + self.mix.settle,
             network: Network::lan(),
             disk: environment::calm_disk(),
-            ..RunSchedule::default()
+            ..Schedule::default()
         };
         let phases = self.phases(&mut draws.of("phases"));
         let mut draft = ScheduleDraft { surface: self, phases: &phases, schedule };
@@ -330,10 +329,10 @@ impl<'a> RuleSurface<'a> {
         let mut schedule = draft.schedule;
         for pair in phases.windows(2) {
             let quiet = PlannedStrike::new(0, StrikeEffect::Quiet { lasts: pair[1].start - pair[0].end });
-            schedule.faults.push(TimedFault::new(pair[0].end, quiet));
+            schedule.faults.push(Timed::new(pair[0].end, quiet));
         }
         schedule.faults.shared_sort_by_key(|timed| timed.at);
-        schedule.faults.push(TimedFault::new(self.mix.window.end, Fault::Heal));
+        schedule.faults.push(Timed::new(self.mix.window.end, Fault::Heal));
         schedule
     }
 }
@@ -342,7 +341,7 @@ impl<'a> RuleSurface<'a> {
 pub(super) struct ScheduleDraft<'a> {
     pub(super) surface: &'a RuleSurface<'a>,
     pub(super) phases: &'a [Range<Nanos>],
-    pub(super) schedule: RunSchedule,
+    pub(super) schedule: Schedule,
 }
 
 impl ScheduleDraft<'_> {
@@ -441,7 +440,7 @@ impl ScheduleDraft<'_> {
             let parts = effect.parts();
             if name.is_empty() && !parts.is_empty() && (surface.kernel_faults.is_none() || effect.is_group())
             {
-                self.schedule.faults.extend(parts.into_iter().map(|fault| TimedFault::new(at, fault)));
+                self.schedule.faults.extend(parts.into_iter().map(|fault| Timed::new(at, fault)));
                 continue;
             }
             let mut strike = PlannedStrike::new(node, effect);
@@ -449,7 +448,7 @@ impl ScheduleDraft<'_> {
             strike.is_last = rule.is_last();
             strike.role = role.cloned();
             strike.moment.clone_from(&moment);
-            self.schedule.faults.push(TimedFault::new(at, strike));
+            self.schedule.faults.push(Timed::new(at, strike));
         }
     }
 }

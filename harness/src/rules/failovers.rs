@@ -10,10 +10,9 @@ use super::{FaultShape, HostKind, RuleSurface};
 use crate::sampler::environment::calm_disk;
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, Draws, MILLI};
-use seedfast_sim::__private::{RunSchedule, TimedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Network};
+use seedfast_sim::{Fault, Nanos, Network, Schedule, Timed};
 use std::ops::{Range, RangeInclusive};
 
 /// The places in the cycle of the seeds with a rolling outage.
@@ -55,7 +54,7 @@ const FAR_PERCENTS: [u64; 3] = [100, 100, 50];
 pub fn add_rolling_outage(
     surface: &RuleSurface<'_>,
     groups: &[Vec<u8>],
-    schedule: &mut RunSchedule,
+    schedule: &mut Schedule,
     seed: u64,
     draws: &Draws,
 ) -> bool {
@@ -71,7 +70,7 @@ pub fn add_rolling_outage(
 pub(super) fn replace_by_outage(
     surface: &RuleSurface<'_>,
     groups: &[Vec<u8>],
-    schedule: &mut RunSchedule,
+    schedule: &mut Schedule,
     is_fast: bool,
     draws: &Draws,
 ) -> bool {
@@ -96,10 +95,7 @@ pub(super) fn replace_by_outage(
     schedule.faults.retain(|timed| match timed.fault.strike() {
         Some(strike) => !strike.rule.is_empty() || matches!(strike.effect, StrikeEffect::Quiet { .. }),
         None if has_only_cuts => timed.fault == Fault::Heal,
-        None => matches!(
-            timed.fault.plain(),
-            Some(Fault::Heal | Fault::Degrade { .. } | Fault::DiskDegrade { .. })
-        ),
+        None => matches!(timed.fault, Fault::Heal | Fault::Degrade { .. } | Fault::DiskDegrade { .. }),
     });
     if has_only_cuts {
         schedule.network = Network::lan();
@@ -190,7 +186,7 @@ impl<'a> RollingOutage<'a> {
         turns
     }
 
-    fn faults(&self, draw: &mut Draw) -> Vec<TimedFault> {
+    fn faults(&self, draw: &mut Draw) -> Vec<Timed> {
         let size = if draw.percent(BARE_MAJORITY_PERCENT) { ((self.group.len() - 1) / 2).max(1) } else { 1 };
         let only_shape = (!draw.percent(MIXED_PERCENT)).then(|| draw.one_of(&self.shapes));
         let mut order = self.group.to_vec();
@@ -210,7 +206,7 @@ impl<'a> RollingOutage<'a> {
                 let plain = strike.effect.parts();
                 let is_plain = self.surface.kernel_faults.is_none() || plain.len() == 1;
                 let entries = if is_plain { plain } else { vec![strike.into()] };
-                faults.extend(entries.into_iter().map(|fault| TimedFault::new(turn.start, fault)));
+                faults.extend(entries.into_iter().map(|fault| Timed::new(turn.start, fault)));
             }
             // Any of the others may lead by now, including the one that has led before.
             if self.is_fast {

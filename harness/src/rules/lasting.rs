@@ -5,8 +5,7 @@ use super::search::ProtocolSearch;
 use crate::assumptions::LastingFault;
 use crate::sampler::{Draw, MILLI, environment};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::TimedFault;
-use seedfast_sim::{Fault, Impairment, Target};
+use seedfast_sim::{Fault, Impairment, Target, Timed};
 
 /// The number of draws in which a seed looks for impairments that the protocol tolerates.
 const ATTEMPTS: usize = 64;
@@ -69,7 +68,7 @@ impl ScheduleDraft<'_> {
             if prefers_focus && suits_every_node && impaired.is_empty() {
                 // Any later fault could depose the leader, which the protocol should have to do itself.
                 let fault = Fault::Impair { target: Target::Focus, how, lasts: None };
-                return self.schedule.faults.push(TimedFault::new(phase.end - 1, fault));
+                return self.schedule.faults.push(Timed::new(phase.end - 1, fault));
             }
             impaired = more;
             // A late one meets the states that the other faults have left, and does not suppress those faults.
@@ -79,7 +78,7 @@ impl ScheduleDraft<'_> {
                 at = phase.end - 1;
             }
             let fault = Fault::Impair { target: Target::Node(node), how, lasts: None };
-            self.schedule.faults.push(TimedFault::new(at, fault));
+            self.schedule.faults.push(Timed::new(at, fault));
             if !draw.percent(FURTHER_PERCENT) {
                 return;
             }

@@ -5,7 +5,8 @@ use super::search::ProtocolSearch;
 use super::shapes::shuffle;
 use crate::sampler::Draw;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::{LieRule, LieVerb, TimedFault};
+use seedfast_sim::__private::{LieRule, LieVerb};
+use seedfast_sim::Timed;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 
 /// The probability of each further Byzantine node that the limit allows. Most attacks need all of them.
@@ -31,7 +32,7 @@ impl ScheduleDraft<'_> {
                 continue;
             }
             faulty = faulty.with(NodeId(node));
-            self.schedule.faults.push(TimedFault::new(0, PlannedStrike::new(node, StrikeEffect::Byzantine)));
+            self.schedule.faults.push(Timed::new(0, PlannedStrike::new(node, StrikeEffect::Byzantine)));
             for _ in 0..draw.one_of(&RULE_COUNTS) {
                 let mut rule = draw_rule(founders.without(NodeId(node)), draw);
                 let mut at = draw.time(&search.window);
@@ -40,9 +41,7 @@ impl ScheduleDraft<'_> {
                     2 => {}
                     _ => rule.lasts = Some(search.timeout * draw.one_of(&TIMEOUTS)),
                 }
-                self.schedule
-                    .faults
-                    .push(TimedFault::new(at, PlannedStrike::new(node, StrikeEffect::Lie(rule))));
+                self.schedule.faults.push(Timed::new(at, PlannedStrike::new(node, StrikeEffect::Lie(rule))));
             }
             if !draw.percent(FURTHER_PERCENT) {
                 return;

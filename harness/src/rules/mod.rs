@@ -31,18 +31,16 @@ mod tests;
 pub(crate) mod tracker;
 pub(crate) mod triggers;
 
+#[doc(hidden)]
+pub use drawing::{FaultHost, HostKind, RuleBook};
 pub use shapes::FaultShape;
 #[doc(hidden)]
 pub use tracker::StrikeTracker;
-#[doc(hidden)]
-pub use {
-    crate::compat::rules::FaultSurface,
-    drawing::{FaultHost, HostKind, RuleBook},
-};
 
 use crate::judges::LineSelector;
 use crate::sampler::generic::FaultFamily;
 use drawing::RuleSurface;
+use seedfast_sim::__private::decode_commands;
 use seedfast_sim::Nanos;
 use seedfast_sim::strike::StrikeEffect;
 use std::fmt;
@@ -115,7 +113,7 @@ impl FaultRule {
     /// Creates a rule with a fixed effect, in which node 0 changes places with the target.
     #[doc(hidden)]
     pub fn of_effect(effect: StrikeEffect) -> Self {
-        FaultRule { effect: Some(crate::compat::rules::typed_effect(effect)), ..Self::default() }
+        FaultRule { effect: Some(decode_commands(effect)), ..Self::default() }
     }
 
     /// Targets a program, a host or the holder of a [role](FaultRole), instead of any server. Further calls add choices.

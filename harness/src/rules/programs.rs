@@ -29,9 +29,8 @@ use super::shapes::StrikeSite;
 use super::{FaultRule, FaultShape, HostKind, RuleSurface};
 use crate::sampler::Draw;
 use crate::sampler::generic::FaultFamily;
-use seedfast_sim::__private::RunSchedule;
-use seedfast_sim::Nanos;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{Nanos, Schedule};
 
 /// The number of consecutive seeds among which programs get each kind of plan, so that even a short campaign has them all.
 /// The first is a light one.
@@ -73,7 +72,7 @@ pub fn default_strike(
 }
 
 /// Whether a time lies in a stretch in which judges demand a recovery.
-pub fn is_quiet(schedule: &RunSchedule, at: Nanos) -> bool {
+pub fn is_quiet(schedule: &Schedule, at: Nanos) -> bool {
     let latest = schedule.faults.iter().rfind(|timed| timed.at <= at);
     latest.is_some_and(|timed| {
         let effect = timed.fault.effect();

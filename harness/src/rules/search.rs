@@ -9,9 +9,8 @@ use crate::assumptions::declared::FaultAssumptions;
 use crate::sampler::{Draw, Draws};
 use crate::timers::TimerProfile;
 use seedfast_boundary::PeerSet;
-use seedfast_sim::__private::RunSchedule;
-use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{Nanos, Schedule};
 use std::cell::Cell;
 use std::ops::Range;
 
@@ -64,7 +63,7 @@ pub struct SeedKind {
     /// Its faults, in the words of the manual.
     pub summary: &'static str,
     /// Draws its faults and those of the user's rules. If the families forbid them, the next kind draws instead.
-    pub(super) draw: fn(&SeedDraft<'_>) -> Option<RunSchedule>,
+    pub(super) draw: fn(&SeedDraft<'_>) -> Option<Schedule>,
     pub(super) additions: AdditionChoice,
     /// Adds the faults that follow the timeout. It runs after the additions.
     pub(super) finish: fn(&mut ScheduleDraft<'_>, &ProtocolSearch<'_>),
@@ -188,20 +187,20 @@ impl ProtocolSearch<'_> {
 
 impl SeedDraft<'_> {
     /// Returns a schedule without default faults.
-    pub(super) fn calm(&self) -> RunSchedule {
+    pub(super) fn calm(&self) -> Schedule {
         self.surface.schedule_with(self.draws, &|_| ())
     }
 
-    pub(super) fn rounds(&self) -> RunSchedule {
+    pub(super) fn rounds(&self) -> Schedule {
         self.surface.schedule_with(self.draws, &|draft| draft.add_defaults(self.draws))
     }
 
-    pub(super) fn with_triggers(&self, pattern: TriggerPattern) -> Option<RunSchedule> {
+    pub(super) fn with_triggers(&self, pattern: TriggerPattern) -> Option<Schedule> {
         self.with_faults(&|draft| draft.add_triggers(pattern, &mut self.draws.of("triggers")))
     }
 
     /// Returns a schedule with the default faults of `add`, unless that returns false because they are forbidden.
-    pub(super) fn with_faults(&self, add: &dyn Fn(&mut ScheduleDraft<'_>) -> bool) -> Option<RunSchedule> {
+    pub(super) fn with_faults(&self, add: &dyn Fn(&mut ScheduleDraft<'_>) -> bool) -> Option<Schedule> {
         let is_allowed = Cell::new(false);
         let schedule = self.surface.schedule_with(self.draws, &|draft| is_allowed.set(add(draft)));
         is_allowed.get().then_some(schedule)
@@ -214,7 +213,7 @@ impl RuleSurface<'_> {
         &self,
         search: Option<&ProtocolSearch<'_>>,
         draws: &Draws,
-    ) -> (RunSchedule, &'static SeedKind) {
+    ) -> (Schedule, &'static SeedKind) {
         let seed = SeedDraft { surface: self, search, draws };
         let (schedule, kind) = SeedKind::candidates(search, draws)
             .find_map(|kind| Some(((kind.draw)(&seed)?, kind)))
@@ -226,7 +225,7 @@ impl RuleSurface<'_> {
     }
 
     /// Adds what needs the timeout and the assumptions of a protocol.
-    fn completed(&self, schedule: RunSchedule, kind: &SeedKind, search: &ProtocolSearch<'_>) -> RunSchedule {
+    fn completed(&self, schedule: Schedule, kind: &SeedKind, search: &ProtocolSearch<'_>) -> Schedule {
         let omitted = match kind.additions {
             AdditionChoice::All => None,
             AdditionChoice::AllBut(addition) => Some(addition.name),

@@ -150,7 +150,7 @@ impl FaultShape {
     /// Whether it can draw such an effect. A new effect thus does not compile until it has its shape, or is said to have none.
     fn may_draw(self, effect: &StrikeEffect) -> bool {
         match EffectKind::from(effect) {
-            EffectKind::Faults | EffectKind::Mixed => true,
+            EffectKind::Faults => true,
             EffectKind::Split | EffectKind::Ring => self.family() == FaultFamily::Partitions,
             EffectKind::Kill => self.family() == FaultFamily::Crashes,
             EffectKind::Reset => self.is_reset(),
@@ -324,7 +324,7 @@ impl StrikeSite<'_> {
         if let Some(fault) =
             self.surface.kernel_faults.as_ref().and_then(|fault_of| fault_of(shape, target, draw))
         {
-            return StrikeEffect::group(vec![fault]);
+            return StrikeEffect::Faults(vec![fault]);
         }
         let loss = if shape.family() == FaultFamily::Crashes { Loss::Process } else { Loss::Power };
         let cut = match moment {

@@ -1,17 +1,17 @@
 //! What the rules draw, and how they strike a protocol.
 
-use super::{FaultHost, FaultRole, FaultRule, FaultShape, FaultSurface, HostKind, RuleBook};
+use super::drawing::RuleSurface;
+use super::{FaultHost, FaultRole, FaultRule, FaultShape, HostKind, RuleBook};
 use crate::judges::{Judged, LineSelector};
 use crate::process_cluster::ProcessCluster;
 use crate::sampler::generic::{FaultFamily, FaultMix};
 use crate::sampler::{Draw, Draws, SECOND};
 use seedfast_boundary::{Input, Now, ObservationKind, Outbox, Process};
-use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Fault, Nanos, NoTrace, Scenario, Schedule, World};
+use seedfast_sim::{Fault, Nanos, NoTrace, ProgramFault, Scenario, Schedule, Target, World};
 use std::time::Duration;
 
-fn terminate(shape: FaultShape, _: &mut Draw) -> Option<String> {
-    (shape == FaultShape::Terminate).then(|| "signal 15".to_owned())
+fn terminate(shape: FaultShape, target: Target, _: &mut Draw) -> Option<Fault> {
+    (shape == FaultShape::Terminate).then_some(Fault::Program { target, fault: ProgramFault::Terminate })
 }
 
 /// Draws a schedule for five servers and four clients.
@@ -22,7 +22,7 @@ fn drawn(book: &RuleBook, families: &[FaultFamily], length: Nanos, seed: u64) ->
     };
     let mix = FaultMix { nodes: 9, targets: &[], families, window: 0..length, settle: SECOND };
     let hosts = (0..9).map(host).collect();
-    let surface = FaultSurface { mix, hosts, book, recovery: None, kernel_command: Some(terminate) };
+    let surface = RuleSurface { mix, hosts, book, recovery: None, kernel_faults: Some(Box::new(terminate)) };
     let schedule = surface.schedule(&Draws::new("rules", seed));
     assert_eq!(schedule.check(), Ok(()));
     assert!(schedule.faults.iter().all(|timed| timed.at <= length));
@@ -62,8 +62,7 @@ fn partitions_have_their_shapes_among_the_servers() {
         // The number of servers that each server reaches, in ascending order, and whether node 3 reaches all clients.
         let reach = |shape| {
             let schedule = drawn(&book(FaultRule::new([shape]).at(Duration::ZERO)), &[], SECOND, seed);
-            let faults =
-                PlannedStrike::of(&schedule.faults[0].fault).unwrap().aimed_at(3).effect.world_faults();
+            let faults = schedule.faults[0].fault.strike().unwrap().clone().aimed_at(3).effect.parts();
             let reaches = |a: u8, b: u8| {
                 faults.iter().all(|fault| match fault {
                     Fault::Partition { groups, .. } => groups[0].contains(&a) == groups[0].contains(&b),

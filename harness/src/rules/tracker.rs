@@ -2,14 +2,13 @@
 
 use super::{FaultRole, FaultRule, FaultShape, RuleSurface, RuleTrigger};
 use crate::__private::{ROLE_SUBJECT, RULE_SUBJECT};
-use crate::compat::rules::typed_effect;
 use crate::judges::doubts::COMPARE;
 use crate::judges::{LineSelector, LogLine};
 use seedfast_boundary::{Instant, NodeId, PeerSet};
-use seedfast_sim::__private::{ProgramFault, RunFault, RunSchedule};
+use seedfast_sim::__private::ProgramFault;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Cut, Fault, Nanos};
+use seedfast_sim::{Cut, Fault, Nanos, Schedule};
 use std::collections::VecDeque;
 
 struct TrackedRole {
@@ -30,7 +29,7 @@ struct TrackedRule {
     left: usize,
     strikes: u64,
     /// Its faults that have an effect only if their nodes use their disks.
-    armed: Vec<(NodeId, RunFault)>,
+    armed: Vec<(NodeId, Fault)>,
     /// The strikes that wait, after their numbers. They are of one time, because later ones replace them.
     waiting: Vec<(u32, PlannedStrike)>,
     since: Instant,
@@ -76,17 +75,15 @@ fn precondition(rule: &FaultRule) -> Option<&'static str> {
     }
 }
 
-fn needs_disk_use(fault: &RunFault) -> bool {
-    let RunFault::Plain(fault) = fault else {
-        return matches!(fault.program(), Some(ProgramFault::CrashInWrite(_)));
-    };
+fn needs_disk_use(fault: &Fault) -> bool {
     match fault {
         Fault::Crash { cut, .. } => *cut == Cut::AfterWrite,
         Fault::FailSync { .. }
         | Fault::FailWrite { .. }
         | Fault::LoseWrite { .. }
         | Fault::Misdirect { .. }
-        | Fault::Rot { .. } => true,
+        | Fault::Rot { .. }
+        | Fault::Program { fault: ProgramFault::CrashInWrite(_), .. } => true,
         _ => false,
     }
 }
@@ -96,7 +93,7 @@ impl StrikeTracker {
     ///
     /// # Errors
     /// If a rule has a mistake, or the schedule needs a rule or a role that the scenario lacks.
-    pub(crate) fn of_run(surface: &RuleSurface<'_>, schedule: &RunSchedule) -> Result<Self, String> {
+    pub(crate) fn of_run(surface: &RuleSurface<'_>, schedule: &Schedule) -> Result<Self, String> {
         surface.check()?;
         let rules = Vec::from_iter(surface.book.rules.iter().map(|(name, rule)| TrackedRule {
             name: name.clone(),
@@ -178,7 +175,7 @@ impl StrikeTracker {
     /// Implements [`Scene::struck`](seedfast_sim::Scene::struck).
     pub fn struck(&mut self, strike: &PlannedStrike) {
         let Some(rule) = self.rules.iter_mut().find(|rule| rule.name == strike.rule) else { return };
-        match typed_effect(strike.effect.clone()).parts().into_iter().find(needs_disk_use) {
+        match strike.effect.parts().into_iter().find(needs_disk_use) {
             Some(fault) => rule.armed.push((NodeId(strike.node), fault)),
             None => rule.strikes += 1,
         }
@@ -280,7 +277,7 @@ impl StrikeTracker {
 
     /// Reports how often each rule struck and each role was taken. `has_met` returns whether a node has
     /// suffered what a fault was armed for.
-    pub(crate) fn add_evidence(&self, evidence: &mut Evidence, has_met: &dyn Fn(NodeId, &RunFault) -> bool) {
+    pub(crate) fn add_evidence(&self, evidence: &mut Evidence, has_met: &dyn Fn(NodeId, &Fault) -> bool) {
         for TrackedRole { name, lines, taken, .. } in &self.roles {
             evidence.of(&format!("{ROLE_SUBJECT}{name}")).count("times taken", *taken).expect(
                 "no-holder",

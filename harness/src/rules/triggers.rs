@@ -17,16 +17,16 @@ use seedfast_sim::__private::TriggerAction::{
     self, Crash, CrashAll, CrashAndDelay, CrashInWrite, Delay, Hold, Isolate, IsolateAndStall, Mute, Pause,
     Stall,
 };
-use seedfast_sim::__private::{RunSchedule, TimedFault, TriggerRule};
+use seedfast_sim::__private::TriggerRule;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Target};
+use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Schedule, Target, Timed};
 
 /// The greatest latency, whatever the timeout is.
 const LONGEST_LATENCY: Nanos = 100 * MILLI;
 /// The longest sync, as in other seeds. One that is in flight outlasts the heal.
 const LONGEST_SYNC: Nanos = 600 * MILLI;
-/// The time from the end of the triggers to the end of their phase. A hook that edits a released schedule sees the limits at
-/// that instant, so it is not a round number at which the hook might add a fault.
+/// The time from the end of the triggers to the end of their phase. An edit of the schedule sees the limits at
+/// that instant, so it is not a round number at which the edit might add a fault.
 const MARGIN: Nanos = 137;
 
 /// The share of the seeds whose clocks differ, and of those whose network also loses or damages messages.
@@ -178,14 +178,14 @@ impl ScheduleDraft<'_> {
             rule.limits = surface.limits(&rule, crash);
             let strike =
                 PlannedStrike::new(surface.servers(None)[0], StrikeEffect::Triggers(Box::new(rule.clone())));
-            self.schedule.faults.push(TimedFault::new(phase.start, strike));
+            self.schedule.faults.push(Timed::new(phase.start, strike));
         }
     }
 }
 
 /// Draws which timers set the pace of triggers that learn it during the run. A long timer is more often for housekeeping
 /// than a timeout, and few strikes fit into a run at its pace.
-pub(crate) fn draw_pace(schedule: &mut RunSchedule, draws: &Draws) {
+pub(crate) fn draw_pace(schedule: &mut Schedule, draws: &Draws) {
     let prefers_short_timers = draws.of("pace").percent(SHORT_TIMERS_PERCENT);
     for rule in schedule.faults.iter_mut().filter_map(|timed| timed.fault.triggers_mut()) {
         rule.prefers_short_timers = prefers_short_timers;
@@ -193,11 +193,7 @@ pub(crate) fn draw_pace(schedule: &mut RunSchedule, draws: &Draws) {
 }
 
 /// Draws a schedule for programs with triggers as its default faults, if the cluster allows any.
-pub fn triggered_schedule(
-    surface: &RuleSurface<'_>,
-    draws: &Draws,
-    has_crashes: bool,
-) -> Option<RunSchedule> {
+pub fn triggered_schedule(surface: &RuleSurface<'_>, draws: &Draws, has_crashes: bool) -> Option<Schedule> {
     let schedule = surface.schedule_with(draws, &|draft| {
         let mut draw = draws.of("triggers");
         draft.add_trigger_rule(of_programs(has_crashes, &mut draw), &mut draw);

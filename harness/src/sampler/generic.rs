@@ -4,7 +4,6 @@ use super::{Draw, Draws};
 use crate::rules::RuleBook;
 use crate::rules::drawing::RuleSurface;
 use crate::rules::triggers::draw_pace;
-use seedfast_sim::__private::{RunFault, RunSchedule};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Fault, Nanos, Network, Schedule};
@@ -18,6 +17,7 @@ use std::time::Duration;
 /// let with_damage = [&FaultFamily::DEFAULT[..], &[FaultFamily::DiskDamage]].concat();
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum FaultFamily {
     /// Messages are lost, duplicated, reordered, corrupted or late.
     Messages,
@@ -74,12 +74,15 @@ pub struct FaultMix<'a> {
 }
 
 impl FaultMix<'_> {
-    /// Draws a schedule without client endpoints.
+    /// Draws a schedule without client endpoints. The limits of triggers are [listed](Schedule::list_limits) among its
+    /// faults, so that removing or shortening those also reaches the triggered ones.
     pub fn schedule(&self, draws: &Draws) -> Schedule {
-        self.draw(draws).released()
+        let mut schedule = self.draw(draws);
+        schedule.list_limits();
+        schedule
     }
 
-    fn draw(&self, draws: &Draws) -> RunSchedule {
+    fn draw(&self, draws: &Draws) -> Schedule {
         let (mut schedule, _) =
             RuleSurface::of_processes(self, &RuleBook::default()).schedule_of_seed(None, draws);
         draw_pace(&mut schedule, draws);
@@ -91,7 +94,8 @@ impl FaultMix<'_> {
     pub fn schedule_with_clients(&self, draws: &Draws, clients: u8) -> Schedule {
         let mut schedule = self.draw(draws);
         add_clients(&mut schedule, draws, clients);
-        schedule.released()
+        schedule.list_limits();
+        schedule
     }
 
     /// Draws a time before the heal. Half of them are early, because a short workload may be over soon.
@@ -101,7 +105,7 @@ impl FaultMix<'_> {
 }
 
 /// Adds client endpoints as [`FaultMix::schedule_with_clients`] describes, also to the faults of rules.
-pub(crate) fn add_clients(schedule: &mut RunSchedule, draws: &Draws, clients: u8) {
+pub(crate) fn add_clients(schedule: &mut Schedule, draws: &Draws, clients: u8) {
     schedule.clients = clients;
     let endpoints = schedule.nodes..schedule.nodes.saturating_add(clients);
     let mut draw = draws.of("sides of clients");
@@ -116,11 +120,10 @@ pub(crate) fn add_clients(schedule: &mut RunSchedule, draws: &Draws, clients: u8
     };
     for timed in &mut schedule.faults {
         match &mut timed.fault {
-            RunFault::Plain(fault) => place_clients(fault),
-            RunFault::Strike(PlannedStrike { effect: StrikeEffect::Faults(faults), .. }) => {
+            Fault::Strike(PlannedStrike { effect: StrikeEffect::Faults(faults), .. }) => {
                 faults.iter_mut().for_each(&mut place_clients)
             }
-            _ => {}
+            fault => place_clients(fault),
         }
     }
 }

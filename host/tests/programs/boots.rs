@@ -33,7 +33,7 @@ fn each_seed_continues_the_same_boot_and_replays_alone() {
         let plan = cluster.plan(seed);
         assert_eq!(ran.printed()[..4], runs[0].printed()[..4]);
         assert_ne!(ran.printed(), runs[0].printed());
-        assert!(ran.lines.contains(&format!("size {}", plan.workload["SIZE"])));
+        assert!(ran.lines.contains(&format!("size {}", plan.workload[&"SIZE".into()])));
     }
     assert_eq!(run(&counters(), 5).hash, runs[5].hash);
 }

@@ -39,7 +39,7 @@ fn with_fault(cluster: &Cluster, fault: RequestFault, stream: u64) -> (String, b
     let caller = plan.schedule.nodes - 1;
     let place = RequestPlace { caller, server: 0, stream, request: 1, reply: 1 };
     let deviation = RequestDeviation { fault, place, label: Default::default() };
-    plan.schedule.faults.push(ProgramFault::Request(deviation).timed(0, caller).released());
+    plan.schedule.faults.push(ProgramFault::Request(deviation).timed(0, caller));
     let output = cluster.executor().unwrap().execute(RunRequest::whole(1, &plan), &mut seedfast_sim::NoTrace);
     (execute(cluster, 1, &plan).printed().join("; "), output.unwrap().outcome.activity.injected.is_some())
 }

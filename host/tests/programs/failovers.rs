@@ -1,7 +1,7 @@
 //! Rolling outages: which servers they take, and that they find what only a failover shows.
 
 use super::*;
-use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::strike::StrikeEffect;
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
 use std::time::Instant;
@@ -84,8 +84,9 @@ fn a_primary_keeps_its_clients_until_its_lease_has_expired() {
 /// Returns the nodes that some seeds cut off from other servers up to the heal, or beyond it.
 fn cut_off(cluster: &Cluster, seeds: impl Iterator<Item = u64>) -> Vec<u8> {
     let nodes = seeds.filter_map(|seed| {
-        let [.., last, heal] = &cluster.plan(seed).schedule.faults[..] else { return None };
-        let strike = PlannedStrike::of(&last.fault)?;
+        let plan = cluster.plan(seed);
+        let [.., last, heal] = &plan.schedule.faults[..] else { return None };
+        let strike = last.fault.strike()?;
         let StrikeEffect::Split { lasts, .. } = strike.effect else { return None };
         let gap = heal.at.abs_diff(last.at + lasts);
         (strike.delays_heal || gap < MILLI / 1_000).then_some(strike.node)

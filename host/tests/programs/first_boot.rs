@@ -42,7 +42,7 @@ fn a_stored_plan_without_the_number_has_an_unsynced_boot() {
     let cluster = calm().programs("a", 1, server);
     let loses = |seed: &u64| {
         let mut plan = cluster.plan(*seed);
-        plan.workload.remove("unsynced-boot").unwrap();
+        plan.workload.remove(&"unsynced-boot".into()).unwrap();
         plan.schedule.faults.insert(0, Timed { at: 500 * MILLI, fault: crash(Loss::Power, Some(0)) });
         execute(&cluster, *seed, &plan).printed() != ["found 7"]
     };

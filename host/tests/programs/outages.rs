@@ -11,8 +11,7 @@ fn listen() {
 
 /// Returns whether a plan has resets, slow threads, and a long outage.
 fn kinds(plan: &Plan) -> [bool; 3] {
-    let strikes =
-        Vec::from_iter(plan.schedule.faults.iter().filter_map(|timed| PlannedStrike::of(&timed.fault)));
+    let strikes = Vec::from_iter(plan.schedule.faults.iter().filter_map(|timed| timed.fault.strike()));
     [
         strikes.iter().any(|strike| matches!(strike.effect, StrikeEffect::Reset { .. })),
         strikes.iter().any(|strike| matches!(strike.effect, StrikeEffect::SlowThreads { .. })),
@@ -54,7 +53,7 @@ fn other_seeds_keep_their_plans() {
 fn an_outage_ends_with_the_faults_if_a_test_or_a_judge_may_rely_on_that() {
     let end = |cluster: Cluster| {
         cluster.plan(6).schedule.faults.iter().find_map(|timed| {
-            Some(timed.at + PlannedStrike::of(&timed.fault).filter(|strike| strike.delays_heal)?.lasts()?)
+            Some(timed.at + timed.fault.strike().filter(|strike| strike.delays_heal)?.lasts()?)
         })
     };
     assert_eq!(end(tested()), Some(10_100 * MILLI));
@@ -76,7 +75,7 @@ fn with_outage(app: fn()) -> Ran {
     let cluster = calm().settle(Duration::from_secs(1)).programs("db", 1, listen).programs("app", 1, app);
     let mut outage = PlannedStrike::new(0, StrikeEffect::Kill { lasts: 70_000 * MILLI });
     outage.delays_heal = true;
-    run_with(&cluster.after_heal("check", || println!("checked")), 1, &[(500, outage.fault())])
+    run_with(&cluster.after_heal("check", || println!("checked")), 1, &[(500, outage.into())])
 }
 
 fn reconnect(mut pauses: impl Iterator<Item = u64>) {

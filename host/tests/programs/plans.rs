@@ -1,11 +1,11 @@
-//! Drawn plans survive the conversion to the released `Plan`, the way to a job, and the text of a bundle.
+//! Drawn plans survive an edit that changes nothing, the way to a job, and the text of a bundle.
 
 use seedfast::bundle::Bundle;
 use seedfast_boundary::{Input, Now, Outbox, Process};
 use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_harness::rules::{FaultRule, FaultShape};
 use seedfast_host::prelude::*;
-use seedfast_sim::__private::RunPlan;
+use seedfast_sim::Plan;
 
 struct IdleProcess;
 
@@ -21,7 +21,7 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[test]
-fn drawn_plans_survive_every_conversion() {
+fn drawn_plans_survive_an_edit_and_their_text() {
     use FaultShape::{Bridge, Halves, KillInWrite, Ring, Terminate};
     let rule = || FaultRule::new([Bridge, Halves, KillInWrite, Ring, Terminate]).at_most(3);
     let processes = ProcessCluster::new("processes", 5, |_| IdleProcess).setting("batch", 1..=9);
@@ -37,17 +37,15 @@ fn drawn_plans_survive_every_conversion() {
     for seed in seeds() {
         let turn = seed as usize;
         let scenario = own.get(turn % 5).copied().unwrap_or(built_in[turn / 5 % built_in.len()]);
-        let (typed, released) = (scenario.plan_typed(seed), scenario.plan(seed));
-        assert_eq!(RunPlan::of_released(&released), typed, "seed {seed}");
-        assert_eq!(typed.released(), released, "seed {seed}");
-        // Text is much slower than the conversions.
+        let mut plan = scenario.plan(seed);
+        plan.schedule.gather_limits();
+        let mut edited = plan.schedule.clone();
+        edited.edit(|_| ());
+        assert_eq!(edited, plan.schedule, "seed {seed}");
+        // Text is much slower than an edit.
         if seed % 11 == 0 {
-            assert_eq!(
-                serde_json::from_value::<RunPlan>(serde_json::json!(typed)).unwrap(),
-                typed,
-                "seed {seed}"
-            );
-            let bundle = Bundle::new(scenario.name(), seed, released, None).unwrap();
+            assert_eq!(serde_json::from_value::<Plan>(serde_json::json!(plan)).unwrap(), plan, "seed {seed}");
+            let bundle = Bundle::new(scenario.name(), seed, plan, None).unwrap();
             let text = bundle.to_text().unwrap();
             assert_eq!(Bundle::from_text(&text, "it").unwrap(), bundle, "{text}");
         }

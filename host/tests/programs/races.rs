@@ -1,6 +1,7 @@
 //! Races between threads, spin loops, and the switches that a shrunk schedule lists.
 
 use super::*;
+use seedfast_sim::__private::{ProgramFault, SwitchTrigger, ThreadSwitch};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 use std::sync::{Condvar, Mutex};
 
@@ -119,15 +120,15 @@ fn a_race_with_a_thread_that_was_just_spawned_or_woken_is_found() {
 fn preemption_is_a_family_that_is_on_by_default() {
     let preempts = |cluster: Cluster| {
         let cluster = cluster.clients("idle", 1, || ());
-        (0..20).any(|seed| cluster.plan(seed).workload["preempt-percent"] > 0)
+        (0..20).any(|seed| cluster.plan(seed).workload[&"preempt-percent".into()] > 0)
     };
     let clusters = [Cluster::new(), Cluster::new().without_preemption(), calm(), calm().with_preemption()];
     assert_eq!(clusters.map(preempts), [true, false, false, true]);
     let cluster = preempted(admission::<false>);
     let seed = first_failure(&cluster, 1_000).unwrap();
     let mut released = cluster.plan(seed);
-    released.workload.remove("preempt-percent");
-    released.workload.remove("preempt-reach");
+    released.workload.remove(&"preempt-percent".into());
+    released.workload.remove(&"preempt-reach".into());
     assert_eq!(execute(&cluster, seed, &released).broken, None);
 }
 
@@ -150,7 +151,7 @@ fn listed_switches_give_the_run_of_the_drawn_ones_in_another_job() {
         plan.workload.insert("preempt-percent".into(), 100);
         plan.workload.insert("preempt-reach".into(), 1 + seed);
         let listed = drawing.executor().unwrap().list_drawn_faults(seed, &plan).unwrap().unwrap();
-        assert_eq!(listed.workload["preempt-percent"], 0);
+        assert_eq!(listed.workload[&"preempt-percent".into()], 0);
         assert!(listed.schedule.faults.len() > plan.schedule.faults.len());
         assert_eq!(execute(&other, seed, &listed).hash, execute(&drawing, seed, &plan).hash);
     }
@@ -173,7 +174,9 @@ fn shrinking_leaves_one_switch_with_its_thread_and_line() {
 fn a_switch_of_another_build_is_drawn_anew_and_a_malformed_one_is_refused() {
     let cluster = calm().clients("racer", 1, admission::<false>);
     let command = |text: &str| Fault::Control { target: NODE_0, command: text.into() };
-    let stale = [(0, command("preempt after 4000000000 depth 0 pass 1 start 1 nanos 1 build 0"))];
+    let trigger = SwitchTrigger { node: 0, start: 1, point: 4_000_000_000, depth: 0, pass: 1 };
+    let switch = ThreadSwitch { trigger, is_after: true, hold: 1, build: 0 };
+    let stale = [(0, ProgramFault::Preemption { switch, remark: String::new() }.timed(0, 0).fault)];
     assert!((0..1_000).any(|seed| run_with(&cluster, seed, &stale).broken.is_some()));
     let mut plan = cluster.plan(0);
     plan.schedule.faults.push(Timed { at: 0, fault: command("preempt soon") });

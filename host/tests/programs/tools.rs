@@ -17,7 +17,7 @@ fn a_failure_is_found_shrunk_replayed_and_drawn() {
     let bundle =
         seedfast::bundle::Bundle::from_text(&std::fs::read_to_string(&shrunk).unwrap(), &shrunk).unwrap();
     assert!(bundle.plan.schedule.faults.len() == 1 && text.contains("register-0 loses power"), "{text}");
-    assert_eq!(bundle.plan.workload["instances.idle"], 1, "{text}");
+    assert_eq!(bundle.plan.workload[&"instances.idle".into()], 1, "{text}");
 
     let (code, text) =
         command_line(cluster, &["replay", &shrunk, "--check", "--verbose", "--history", &file("history")]);

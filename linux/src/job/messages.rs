@@ -5,10 +5,11 @@ use crate::kernel::settings::switches::CountingLoop;
 use crate::platform::function::sys_coverage::CoverageCounts;
 use seedfast_campaign::CoreFiles;
 use seedfast_campaign::executor::MachineReads;
-use seedfast_sim::__private::{FailureRecord, RunActivity, RunPlan, ServerContacts, TimedFault};
+use seedfast_sim::__private::{FailureRecord, RunActivity, ServerContacts};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::explanation::{Explanation, FileCopyRequest, SourceFrame, StopPoint};
+use seedfast_sim::{Plan, Timed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,7 @@ use std::path::PathBuf;
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct JobRequest {
     pub(crate) seed: u64,
-    pub(crate) plan: RunPlan,
+    pub(crate) plan: Plan,
     pub(crate) branch: Option<Branch>,
     pub(crate) until: Option<u64>,
     pub(crate) wants_history: bool,
@@ -82,7 +83,7 @@ pub(crate) struct JobResponse {
     /// The calls that the last turns of all nodes had left, which distinguishes two places within a turn.
     pub(crate) calls_left: i64,
     pub(crate) history: String,
-    pub(crate) switches: Vec<TimedFault>,
+    pub(crate) switches: Vec<Timed>,
     pub(crate) sender: Vec<SourceFrame>,
     pub(crate) explanation: Option<Explanation>,
     pub(crate) losses_beyond_ext4: Vec<String>,

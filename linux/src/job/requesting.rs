@@ -7,10 +7,8 @@ use super::sys_job::JobProcess;
 use super::watch::{INTERVAL, WatchedStream};
 use crate::platform::function::{imports, sys_coverage};
 use seedfast_campaign::execute::refusing_on_panic;
-use seedfast_sim::__private::RunPlan;
-use seedfast_sim::Schedule;
-use seedfast_sim::World;
 use seedfast_sim::trace::{NoTrace, TraceSink};
+use seedfast_sim::{Plan, Schedule, World};
 use std::any::Any;
 use std::cell::RefCell;
 use std::io::{self, BufReader};
@@ -28,7 +26,7 @@ pub(crate) struct StartedJob {
     process: JobProcess,
     runs: u32,
     /// The boot that it continues with each plan.
-    boot: Option<RunPlan>,
+    boot: Option<Plan>,
     /// The pieces of the boot's trace. In the job, each return to the checkpoint would copy them.
     boot_trace: Vec<Vec<u8>>,
     /// The machine's count when the job was started.
@@ -119,7 +117,7 @@ impl StartedJob {
         report.map_err(|error| self.cause_of(&error, &scenario.node_names()))
     }
 
-    pub(crate) fn with_boot(self, boot: Option<RunPlan>) -> Self {
+    pub(crate) fn with_boot(self, boot: Option<Plan>) -> Self {
         StartedJob { boot, ..self }
     }
 
@@ -211,7 +209,7 @@ pub(crate) fn end_outdated() {
 }
 
 /// Checks a scenario and a plan, makes room for a new job, and returns its settings.
-pub(crate) fn prepare(scenario: &dyn JobScenario, plan: &RunPlan, seed: u64) -> Result<JobSettings, String> {
+pub(crate) fn prepare(scenario: &dyn JobScenario, plan: &Plan, seed: u64) -> Result<JobSettings, String> {
     end_outdated();
     // The scenario of a file is never dropped, but its threads end when the command turns to another.
     end_booted(&|job| job.user.strong_count() == 0 && !job.owner.ptr_eq(&scenario.identity()));
@@ -219,7 +217,7 @@ pub(crate) fn prepare(scenario: &dyn JobScenario, plan: &RunPlan, seed: u64) -> 
     let settings = scenario.job_settings()?;
     // The first world of a process installs a panic hook. A fork while another thread does that would inherit the
     // lock, so an empty run makes sure that it is over.
-    let mut scene = refusing_on_panic(|| scenario.scene_typed(plan, seed))?;
+    let mut scene = refusing_on_panic(|| scenario.scene(plan, seed))?;
     World::new().run(0, &Schedule::default(), &mut *scene, &mut NoTrace);
     Ok(settings)
 }
@@ -227,9 +225,9 @@ pub(crate) fn prepare(scenario: &dyn JobScenario, plan: &RunPlan, seed: u64) -> 
 /// Removes an idle job of the scenario from its list, or starts one.
 fn take_job(
     scenario: &dyn JobScenario,
-    plan: &RunPlan,
+    plan: &Plan,
     seed: u64,
-    boot: Option<RunPlan>,
+    boot: Option<Plan>,
 ) -> Result<StartedJob, String> {
     let owner = scenario.identity();
     let take = |jobs: &mut Vec<StartedJob>| {
@@ -250,7 +248,7 @@ fn take_job(
 pub(crate) fn run(
     scenario: &dyn JobScenario,
     request: &JobRequest,
-    mut boot: Option<RunPlan>,
+    mut boot: Option<Plan>,
     spin_limit: Duration,
     sink: &mut dyn TraceSink,
 ) -> Result<JobResponse, String> {

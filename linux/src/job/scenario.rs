@@ -1,8 +1,7 @@
 //! What a job needs of the scenario whose plans it runs.
 
 use super::messages::JobStream;
-use seedfast_sim::__private::RunPlan;
-use seedfast_sim::{PlanExecutor, Scenario};
+use seedfast_sim::{Plan, PlanExecutor, Scenario};
 use std::any::Any;
 use std::sync::Weak;
 use std::time::Duration;
@@ -30,5 +29,5 @@ pub(crate) trait JobScenario: Scenario + PlanExecutor {
     fn end_of_boot(&self) -> u64;
 
     /// Answers requests in the job process, until the worker closes the stream.
-    fn serve_requests(&self, stream: &JobStream, is_ready: Result<(), String>, boot: Option<&RunPlan>);
+    fn serve_requests(&self, stream: &JobStream, is_ready: Result<(), String>, boot: Option<&Plan>);
 }

@@ -8,9 +8,9 @@ use crate::definition::NodeGroup;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::assumptions::{LastingFault, NodeLimit};
-use seedfast_sim::__private::{FaultDescription, NodeOutage, OperatorVerb, RunSchedule};
+use seedfast_sim::__private::{FaultDescription, NodeOutage, OperatorVerb};
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Impairment, Target};
+use seedfast_sim::{Fault, Impairment, Schedule, Target};
 use seedfast_typed::{TypedProcess, TypedService};
 use std::any::Any;
 use std::sync::Arc;
@@ -141,7 +141,7 @@ impl ProtocolPlanner<'_> {
     }
 
     /// Returns the nodes whose writes a tolerated fault of this plan may keep from the others permanently.
-    pub(super) fn stranded_nodes(&self, schedule: &RunSchedule) -> PeerSet {
+    pub(super) fn stranded_nodes(&self, schedule: &Schedule) -> PeerSet {
         let strikes = schedule.faults.iter().filter_map(|timed| timed.fault.strike());
         let lost = strikes.filter_map(|strike| match &strike.effect {
             StrikeEffect::Operator(step) if step.does == OperatorVerb::SwitchOff => {
@@ -156,7 +156,7 @@ impl ProtocolPlanner<'_> {
         if self.simulation.assumptions.lasting.is_none() {
             return lost;
         }
-        let targets = schedule.faults.iter().filter_map(|timed| match *timed.fault.plain()? {
+        let targets = schedule.faults.iter().filter_map(|timed| match timed.fault {
             Fault::Impair {
                 target,
                 how: Impairment::Down | Impairment::CannotSend | Impairment::DevicesHang,

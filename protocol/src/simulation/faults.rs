@@ -6,14 +6,14 @@ use super::messaging::change_link_timeout;
 use super::scene::ProtocolScene;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_sim::__private::{
-    FailureRecord, FaultCategory, FaultDescription, FaultExecutor, OperatorVerb, RunFault, SceneStrike,
+    FailureRecord, FaultCategory, FaultDescription, FaultExecutor, OperatorVerb, SceneStrike,
 };
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Scene, Violation};
+use seedfast_sim::{Fault, Scene, Violation};
 
 impl ProtocolScene {
     /// Whether a fault keeps within what the protocol has stated. It then counts towards the limits.
-    pub(super) fn admit(&mut self, fault: &RunFault) -> bool {
+    pub(super) fn admit(&mut self, fault: &Fault) -> bool {
         let fault = &focus::resolved(fault, self.focus());
         let builds = self.running.builds.get();
         let is_upgrade = matches!(fault.effect(), Some(StrikeEffect::Upgrade { .. }));

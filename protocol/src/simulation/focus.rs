@@ -2,7 +2,6 @@
 
 use super::nodes::{NodePhase, RunningNodes};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::RunFault;
 use seedfast_sim::{Fault, Target};
 
 /// When a node's count reaches this, all counts are halved. A new leader thus has the highest after a few heartbeats.
@@ -25,9 +24,9 @@ impl RunningNodes {
 }
 
 /// Returns the fault with the node in focus as its target, if it aims at that. Limits can count only named nodes.
-pub(super) fn resolved(fault: &RunFault, focus: Option<NodeId>) -> RunFault {
+pub(super) fn resolved(fault: &Fault, focus: Option<NodeId>) -> Fault {
     let mut fault = fault.clone();
-    if let Some(target @ Target::Focus) = fault.plain_mut().and_then(Fault::target_mut) {
+    if let Some(target @ Target::Focus) = fault.target_mut() {
         *target = Target::Node(focus.unwrap_or_default().0);
     }
     fault

@@ -6,7 +6,8 @@ use crate::definition::ProtocolDefinition;
 use seedfast_boundary::Duration;
 use seedfast_campaign::panics::quietly;
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::__private::PlanKey;
+use seedfast_sim::Plan;
 use seedfast_sim::trace::{Event, EventKind, TurnCause};
 use seedfast_typed::__private::{LINK_TIMEOUT, LINK_TIMER};
 
@@ -17,7 +18,7 @@ pub(super) const SHORTEST_LINK_TIMEOUT: u64 = 90;
 
 impl ProtocolPlanner<'_> {
     /// Kinds are part of a trace, so only plans with this key have the new ones. Bundles of 0.1.5 lack it.
-    pub(super) fn set_kinds(&self, plan: &mut RunPlan) {
+    pub(super) fn set_kinds(&self, plan: &mut Plan) {
         let spec = &self.simulation;
         // An edit of that release may starve messages by their first byte.
         let is_released = spec.assumptions.is_empty() && !spec.edits.is_empty();
@@ -27,18 +28,18 @@ impl ProtocolPlanner<'_> {
         }
     }
 
-    pub(super) fn draw_link_timeout(&self, plan: &mut RunPlan, draws: &Draws) {
+    pub(super) fn draw_link_timeout(&self, plan: &mut Plan, draws: &Draws) {
         self.set_link_timeout(plan, draws.of("links").one_of(&LINK_TIMEOUTS));
     }
 
-    pub(super) fn set_link_timeout(&self, plan: &mut RunPlan, millis: u64) {
+    pub(super) fn set_link_timeout(&self, plan: &mut Plan, millis: u64) {
         if self.definition.messaging.is_ordered {
             plan.set(PlanKey::LinkTimeoutMillis, millis);
         }
     }
 
     /// Returns the definition for one run.
-    pub(super) fn planned_definition(&self, plan: &RunPlan) -> Result<ProtocolDefinition, String> {
+    pub(super) fn planned_definition(&self, plan: &Plan) -> Result<ProtocolDefinition, String> {
         let mut definition = ProtocolDefinition::clone(&self.definition);
         if definition.messaging.is_ordered && !self.simulation.max_message_delays.is_empty() {
             return Err(
@@ -66,7 +67,7 @@ impl ProtocolPlanner<'_> {
 }
 
 /// Returns the timeout of the links from the first fault until the heal.
-pub(super) fn faulty_link_timeout(plan: &RunPlan) -> Duration {
+pub(super) fn faulty_link_timeout(plan: &Plan) -> Duration {
     match plan.get(&PlanKey::LinkTimeoutMillis) {
         None | Some(0) => LINK_TIMEOUT,
         Some(millis) => Duration::from_millis(1).times(millis.max(SHORTEST_LINK_TIMEOUT)),

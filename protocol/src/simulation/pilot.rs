@@ -10,9 +10,9 @@ use seedfast_campaign::__private::within_watchdog;
 use seedfast_harness::__private::TimerProfile;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{MILLI, SECOND, environment};
-use seedfast_sim::__private::{PlanRun, TimedFault, run_plan};
+use seedfast_sim::__private::run_plan;
 use seedfast_sim::trace::{TraceReader, TraceSink};
-use seedfast_sim::{Fault, Nanos, Network, Scenario, Target, Turns, World};
+use seedfast_sim::{Fault, Nanos, Network, RunRequest, Scenario, Target, Timed, Turns, World};
 use std::ops::ControlFlow;
 use std::sync::OnceLock;
 
@@ -71,9 +71,9 @@ impl ProtocolPlanner<'_> {
         // A broken link would discard the messages that show what a timer does.
         self.set_link_timeout(&mut plan, END / MILLI);
         let isolate = |node| Fault::Isolate { target: Target::Node(node), clients_too: false, lasts: END };
-        let schedule = plan.schedule_mut();
+        let schedule = &mut plan.schedule;
         schedule.faults =
-            (0..nodes).filter_map(|node| Some(TimedFault::new(isolated_at?, isolate(node)))).collect();
+            (0..nodes).filter_map(|node| Some(Timed::new(isolated_at?, isolate(node)))).collect();
         schedule.end = END;
         schedule.network = Network::lan();
         schedule.disk = environment::calm_disk();
@@ -82,8 +82,8 @@ impl ProtocolPlanner<'_> {
 
         let mut trace = PilotTrace(Vec::new());
         // The first seed reports what is wrong with a protocol that cannot run.
-        if let Ok(mut scene) = self.scene_typed(&plan, 0) {
-            let request = PlanRun { until: Some(Instant::from_nanos(END)), ..PlanRun::whole(0, &plan) };
+        if let Ok(mut scene) = self.scene(&plan, 0) {
+            let request = RunRequest { until: Some(Instant::from_nanos(END)), ..RunRequest::whole(0, &plan) };
             run_plan(&mut World::new(), request, None, &mut *scene, &mut trace);
         }
         trace.0

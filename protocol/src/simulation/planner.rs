@@ -6,9 +6,8 @@
 use super::SimulationSpec;
 use crate::Protocol;
 use crate::definition::ProtocolDefinition;
-use seedfast_sim::__private::RunPlan;
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::{KnownFailures, Plan, Probe, Scenario, Scene};
+use seedfast_sim::{KnownFailures, Plan, PlanNumbers, Probe, Scenario, Scene};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -54,7 +53,7 @@ impl<S> Scenario for Protocol<S> {
         self.planner().known_failures()
     }
 
-    fn calm(&self) -> BTreeMap<String, u64> {
+    fn calm(&self) -> PlanNumbers {
         self.planner().calm()
     }
 
@@ -74,19 +73,11 @@ impl<S> Scenario for Protocol<S> {
         self.planner().plan(seed)
     }
 
-    fn plan_typed(&self, seed: u64) -> RunPlan {
-        self.planner().plan_typed(seed)
-    }
-
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
         self.planner().exploration_scope(seed)
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
         self.planner().scene(plan, seed)
-    }
-
-    fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        self.planner().scene_typed(plan, seed)
     }
 }

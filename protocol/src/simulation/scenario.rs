@@ -20,10 +20,9 @@ use seedfast_campaign::__private::TimeScale;
 use seedfast_harness::__private::{FaultBudget, ProcessSpec, ProtocolSearch, add_clients};
 use seedfast_harness::sampler::{Draws, environment};
 use seedfast_runtime::transport;
-use seedfast_sim::__private::{HostedRunOptions, PlanKey, RunPlan, named_numbers};
-use seedfast_sim::ClientId;
+use seedfast_sim::__private::{HostedRunOptions, PlanKey, PlanNumbers};
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::{CLUSTER, Formatted, KnownFailures, Plan, Probe, Scenario, Scene, Turns};
+use seedfast_sim::{CLUSTER, ClientId, Formatted, KnownFailures, Plan, Probe, Scenario, Scene, Turns};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -35,12 +34,12 @@ const CHECKPOINT_INTERVALS: [u64; 6] = [0, 0, 0, 4, 12, 40];
 const EXPLORED_OPERATIONS: u64 = 4;
 
 /// Returns a number of a plan. Plans of earlier releases lack the later settings, so 0 stands for what those did.
-fn number(plan: &RunPlan, key: PlanKey) -> u64 {
+fn number(plan: &Plan, key: PlanKey) -> u64 {
     plan.get(&key).unwrap_or_default()
 }
 
 impl ProtocolPlanner<'_> {
-    pub(super) fn simulated_geometry(&self, plan: &RunPlan) -> Geometry {
+    pub(super) fn simulated_geometry(&self, plan: &Plan) -> Geometry {
         let drawn = if number(plan, PlanKey::DeviceIsNvm) == 0 { Media::Disk } else { Media::Nvm };
         let small = self.simulation.smallest_device.filter(|_| number(plan, PlanKey::SmallDevice) > 0);
         let size = small.unwrap_or(RunPhases::of(&self.simulation, plan).device_size);
@@ -54,14 +53,14 @@ impl ProtocolPlanner<'_> {
         }
     }
 
-    fn simulated_devices(&self, plan: &RunPlan, node: NodeId) -> Result<Formatted, String> {
+    fn simulated_devices(&self, plan: &Plan, node: NodeId) -> Result<Formatted, String> {
         let geometry = self.geometry_of(plan, node);
         let interval =
             u32::try_from(number(plan, PlanKey::LogCheckpointInterval)).ok().filter(|records| *records > 0);
         Ok(vec![(geometry, self.definition.format_simulated(CLUSTER, node, &geometry, interval)?)])
     }
 
-    pub(super) fn unedited_plan(&self, nodes: u8, search: Option<&ProtocolSearch<'_>>, seed: u64) -> RunPlan {
+    pub(super) fn unedited_plan(&self, nodes: u8, search: Option<&ProtocolSearch<'_>>, seed: u64) -> Plan {
         let spec = &self.simulation;
         let draws = Draws::new(spec.processes.name, seed);
         let spares = self.draw_spares(nodes, search.is_some(), &draws);
@@ -80,20 +79,20 @@ impl ProtocolPlanner<'_> {
         if let endpoints @ 1.. =
             spec.clients.as_ref().map_or(0, |clients| clients.count).saturating_add(operators)
         {
-            add_clients(plan.schedule_mut(), &draws, endpoints);
+            add_clients(&mut plan.schedule, &draws, endpoints);
         }
         if let Some(clients) = &spec.clients {
             plan.set(PlanKey::OperationsDrawn, clients.operations);
             plan.set(PlanKey::OperationsKept, clients.operations);
         }
-        let schedule = plan.schedule_mut();
+        let schedule = &mut plan.schedule;
         // A message that a real node would drop must not pass here.
         schedule.frame_limit = transport::Limits::DEFAULT.frame;
         schedule.turns = environment::turns(&mut draws.of("turns"));
         plan
     }
 
-    pub(super) fn drawn_plan(&self, seed: u64) -> RunPlan {
+    pub(super) fn drawn_plan(&self, seed: u64) -> Plan {
         let spec = &self.simulation;
         // An edit that was written for an earlier release knows only the faults and the times of that release.
         let has_statements =
@@ -104,11 +103,11 @@ impl ProtocolPlanner<'_> {
         }
     }
 
-    fn edit_plan(&self, plan: &mut RunPlan, seed: u64) {
+    fn edit_plan(&self, plan: &mut Plan, seed: u64) {
         let spec = &self.simulation;
         if spec.has_edits() {
             let mut draw = Draws::new(spec.processes.name, seed).of("edits");
-            plan.schedule_mut().edit_released(&mut |schedule| spec.edit(schedule, &mut draw));
+            plan.schedule.edit(|schedule| spec.edit(schedule, &mut draw));
         }
     }
 }
@@ -130,8 +129,8 @@ impl Scenario for ProtocolPlanner<'_> {
         self.simulation.processes.known_failures()
     }
 
-    fn calm(&self) -> BTreeMap<String, u64> {
-        named_numbers(&ProcessSpec::calm(&self.setting_ranges()))
+    fn calm(&self) -> PlanNumbers {
+        ProcessSpec::calm(&self.setting_ranges())
     }
 
     fn pinned(&self) -> Vec<&'static str> {
@@ -147,10 +146,6 @@ impl Scenario for ProtocolPlanner<'_> {
     }
 
     fn plan(&self, seed: u64) -> Plan {
-        self.plan_typed(seed).released()
-    }
-
-    fn plan_typed(&self, seed: u64) -> RunPlan {
         let spec = &self.simulation;
         let draws = Draws::new(spec.processes.name, seed);
         let mut plan = self.deployed_plan(&draws, seed).unwrap_or_else(|| self.drawn_plan(seed));
@@ -162,7 +157,7 @@ impl Scenario for ProtocolPlanner<'_> {
         self.demand_readiness(&mut plan);
         // Other judges than those of lines extend a run until they are satisfied.
         if !spec.processes.judges.is_empty() {
-            plan.schedule_mut().end += RunPhases::of(spec, &plan).grace;
+            plan.schedule.end += RunPhases::of(spec, &plan).grace;
         }
         self.edit_plan(&mut plan, seed);
         self.draw_rollout(&mut plan, &draws);
@@ -172,7 +167,7 @@ impl Scenario for ProtocolPlanner<'_> {
     fn exploration_scope(&self, seed: u64) -> ExplorationScope {
         let mut plan = self.unedited_plan(self.usual_size(), None, seed);
         self.edit_plan(&mut plan, seed);
-        plan.schedule_mut().turns = Turns::default();
+        plan.schedule.turns = Turns::default();
         self.set_link_timeout(&mut plan, SHORTEST_LINK_TIMEOUT);
         if let Some(drawn) = plan.get(&PlanKey::OperationsDrawn) {
             plan.set(PlanKey::OperationsDrawn, drawn.min(EXPLORED_OPERATIONS));
@@ -181,33 +176,24 @@ impl Scenario for ProtocolPlanner<'_> {
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        self.scene_typed(&RunPlan::of_released(plan), seed)
-    }
-
-    fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
         Ok(Box::new(self.protocol_scene(plan, seed)?))
     }
 }
 
 impl ProtocolPlanner<'_> {
-    pub(super) fn protocol_scene(&self, plan: &RunPlan, seed: u64) -> Result<ProtocolScene, String> {
+    pub(super) fn protocol_scene(&self, plan: &Plan, seed: u64) -> Result<ProtocolScene, String> {
         LibraryHost::around(seed, |host| self.hosted_scene(plan, seed, host))
     }
 
-    fn hosted_scene(
-        &self,
-        plan: &RunPlan,
-        seed: u64,
-        host: Rc<LibraryHost>,
-    ) -> Result<ProtocolScene, String> {
+    fn hosted_scene(&self, plan: &Plan, seed: u64, host: Rc<LibraryHost>) -> Result<ProtocolScene, String> {
         let spec = &self.simulation;
-        let all = plan.schedule().nodes;
+        let all = plan.schedule.nodes;
         let founders = plan.get(&PlanKey::Founders).map_or(all, |founders| founders.min(all.into()) as u8);
         self.check_declarations()?;
         self.check_byzantine(plan)?;
-        self.check_sizes(founders, plan.schedule().clients)?;
+        self.check_sizes(founders, plan.schedule.clients)?;
         if all > founders {
-            plan.schedule().check()?;
+            plan.schedule.check()?;
         }
         let phases = RunPhases::of(spec, plan);
         let largest = spec.assumptions.sizes.iter().copied().max();
@@ -243,7 +229,7 @@ impl ProtocolPlanner<'_> {
         running.inner.borrow_mut().max_message_delay =
             spec.max_message_delays.iter().copied().min().map(super::nanos);
         running.inner.borrow_mut().parks_requests = number(plan, PlanKey::FullStack) >= WITH_PARKING;
-        let linked_clients = if phases.is_full_stack { plan.schedule().clients } else { 0 };
+        let linked_clients = if phases.is_full_stack { plan.schedule.clients } else { 0 };
         let links: Vec<_> =
             (0..linked_clients).map(|id| ClientLinks::new(ClientId(id), running.arrivals.clone())).collect();
         let has_real_client = number(plan, PlanKey::FullStack) >= WITH_REAL_CLIENT;
@@ -251,11 +237,11 @@ impl ProtocolPlanner<'_> {
         let operated = self.operated_cluster(plan, phases, &running)?;
         let operator = operated.as_ref().and_then(|cluster| cluster.client_id());
         let script =
-            plan.schedule().clients.checked_sub(1).filter(|_| plan.has(&PlanKey::Directed)).map(ClientId);
+            plan.schedule.clients.checked_sub(1).filter(|_| plan.has(&PlanKey::Directed)).map(ClientId);
         if let Some(client) = script {
             running.script.get_or_init(|| ScriptInbox::new(client).into());
         }
-        let workers = script.or(operator).map_or(plan.schedule().clients, |id| id.0);
+        let workers = script.or(operator).map_or(plan.schedule.clients, |id| id.0);
         let clients = spec.clients.as_ref().filter(|_| workers > 0).map(|clients| {
             let drawn = number(plan, PlanKey::OperationsDrawn)
                 .min(clients.operations.saturating_mul(phases.operations_factor));
@@ -263,9 +249,9 @@ impl ProtocolPlanner<'_> {
                 |id: u8| SimulatedApplication::new(self.definition.name, id, &links[usize::from(id)]);
             (clients.factory)(ClientsSetup {
                 draws: Draws::new(spec.processes.name, seed),
-                nodes: plan.schedule().nodes,
+                nodes: plan.schedule.nodes,
                 servers: self.definition.servers(founders),
-                stranded: self.stranded_nodes(plan.schedule()),
+                stranded: self.stranded_nodes(&plan.schedule),
                 clients: workers.into(),
                 phases,
                 operations: drawn.saturating_sub(number(plan, PlanKey::OperationsKept)) as usize

@@ -21,12 +21,12 @@ use seedfast_boundary::{
 use seedfast_campaign::__private::{TimeScale, add_note};
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
 use seedfast_sim::__private::{
-    DeviceCopier, FailureRecord, NodeTraffic, OperatorWork, ProcessHost, RunFault, StormThreshold,
+    DeviceCopier, FailureRecord, NodeTraffic, OperatorWork, ProcessHost, StormThreshold,
 };
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Damage, Formatted, Nanos, Progress, Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, Damage, Fault, Formatted, Nanos, Progress, Scene, Seen, Violation,
 };
 use seedfast_typed::__private::{LINK_TIMEOUT, STEP};
 use std::cell::RefCell;
@@ -270,7 +270,7 @@ impl Scene for ProtocolScene {
         self.running.busiest_member().filter(|_| self.tolerates_lasting_faults)
     }
 
-    fn tolerates(&mut self, fault: &RunFault) -> bool {
+    fn tolerates(&mut self, fault: &Fault) -> bool {
         self.admit(fault)
     }
 

@@ -3,7 +3,8 @@
 use super::planner::ProtocolPlanner;
 use seedfast_harness::sampler::Draws;
 use seedfast_runtime::transport::Limits;
-use seedfast_sim::__private::{FailureRecord, MeasuredSize, PlanKey, RunPlan, SizedItem, add_size};
+use seedfast_sim::__private::{FailureRecord, MeasuredSize, PlanKey, SizedItem, add_size};
+use seedfast_sim::Plan;
 use seedfast_sim::evidence::Evidence;
 
 /// The share of the seeds with each small limit, for a protocol that has declared it.
@@ -16,7 +17,7 @@ const MIN_GROWTH: u64 = 24;
 const MIN_STEPS: usize = 3;
 
 impl ProtocolPlanner<'_> {
-    pub(super) fn draw_limits(&self, plan: &mut RunPlan, draws: &Draws) {
+    pub(super) fn draw_limits(&self, plan: &mut Plan, draws: &Draws) {
         let mut draw = draws.of("message limit");
         if let Some(smallest) = self.simulation.smallest_message_limit.filter(|_| draw.percent(SMALL_PERCENT))
         {
@@ -29,7 +30,7 @@ impl ProtocolPlanner<'_> {
     }
 
     /// Returns the limit of messages, if the plan has a small one. It is never below the declared one.
-    pub(super) fn message_limit(&self, plan: &RunPlan) -> Option<u32> {
+    pub(super) fn message_limit(&self, plan: &Plan) -> Option<u32> {
         let drawn = plan.get(&PlanKey::MessageLimit).filter(|bytes| *bytes > 0)?;
         Some(drawn.clamp(self.simulation.smallest_message_limit?.into(), Limits::DEFAULT.frame.into()) as u32)
     }

@@ -15,10 +15,10 @@ use super::nanos;
 use super::planner::ProtocolPlanner;
 use seedfast_campaign::__private::add_note;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{FailureIdentity, FailureRecord, PlanRun, RunPlan, run_plan};
+use seedfast_sim::__private::{FailureIdentity, FailureRecord, run_plan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Nanos, World};
+use seedfast_sim::{Nanos, Plan, RunRequest, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -114,7 +114,7 @@ impl TraceSink for TraceBudget {
 pub(super) struct SlowSettings {
     /// The protocol with the deployed values pinned, so that a control run has no control runs itself.
     protocol: Arc<ProtocolPlanner<'static>>,
-    plan: RunPlan,
+    plan: Plan,
     seed: u64,
     /// The time without progress that the simulated values may take.
     recovery: Nanos,
@@ -128,7 +128,7 @@ pub(super) struct SlowSettings {
 impl SlowSettings {
     pub(super) fn new(
         protocol: Arc<ProtocolPlanner<'static>>,
-        plan: &RunPlan,
+        plan: &Plan,
         seed: u64,
         recovery: Nanos,
         outlying: BTreeMap<&'static str, OutlyingValue>,
@@ -223,13 +223,14 @@ impl SlowSettings {
         pins.values.extend(&changes.values);
         pins.final_wait = changes.wait;
         let mut plan = self.plan.clone();
-        plan.schedule_mut().end += changes.wait;
+        plan.schedule.end += changes.wait;
 
         let Ok(mut scene) = protocol.protocol_scene(&plan, self.seed) else {
             return ControlOutcome::Aborted(Vec::new());
         };
         let mut trace = TraceBudget(0);
-        let run = run_plan(&mut World::new(), PlanRun::whole(self.seed, &plan), None, &mut scene, &mut trace);
+        let run =
+            run_plan(&mut World::new(), RunRequest::whole(self.seed, &plan), None, &mut scene, &mut trace);
         if trace.0 >= MAX_TRACE || scene.running.is_cut_short() {
             return ControlOutcome::TooLong;
         }

@@ -50,7 +50,7 @@ fn the_full_stack_has_long_uptimes_and_the_present_members() {
     let stacked = |mistake| guild(mistake, Edition::Second).full_stack_percent(100);
     assert!(violation_of(&stacked(GuildMistake::CountsMillisIn32Bits), "panic").contains("32Bits"));
     let stranded = stacked(GuildMistake::GreetsFounders);
-    let has_ages = |seed: &u64| !stranded.plan_typed(*seed).vacant_ids().is_empty();
+    let has_ages = |seed: &u64| !stranded.plan(*seed).vacant_ids().is_empty();
     let seed = (0..300).filter(has_ages).find(|seed| run(&stranded, *seed).broken.is_some()).unwrap();
     assert_eq!(run(&stacked(GuildMistake::None), seed).broken, None);
 }

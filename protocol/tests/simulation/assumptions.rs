@@ -18,8 +18,8 @@ fn report(protocol: Protocol<Gossip>, flags: &str, code: u8) -> String {
 }
 
 fn impairments(protocol: &Protocol<Gossip>) -> Vec<(Target, Impairment)> {
-    let faults = (0..1_000).flat_map(|seed| protocol.plan_typed(seed).into_schedule().faults);
-    let impairments = faults.filter_map(|timed| match *timed.fault.plain()? {
+    let faults = (0..1_000).flat_map(|seed| protocol.plan(seed).schedule.faults);
+    let impairments = faults.filter_map(|timed| match timed.fault {
         Fault::Impair { target, how, .. } => Some((target, how)),
         _ => None,
     });

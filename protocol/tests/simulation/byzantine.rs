@@ -131,7 +131,7 @@ fn with_all_judges(protocol: Protocol<ChoirNode>) -> Protocol<ChoirNode> {
 }
 
 fn byzantine_nodes(scenario: &dyn Scenario, seed: u64) -> PeerSet {
-    let faults = scenario.plan_typed(seed).into_schedule().faults;
+    let faults = scenario.plan(seed).schedule.faults;
     let strikes = faults.iter().filter_map(|timed| timed.fault.strike());
     strikes
         .filter(|strike| strike.effect == StrikeEffect::Byzantine)
@@ -148,7 +148,7 @@ fn campaign(protocol: Protocol<ChoirNode>, line: &str, code: u8) -> (String, tem
 fn only_the_statement_draws_lies_and_they_vary() {
     let (honest, protocol) = (honest_choir(), choir());
     assert!((0..100).all(|seed| byzantine_nodes(&honest, seed).is_empty()));
-    let faults = (0..200).flat_map(|seed| protocol.plan_typed(seed).into_schedule().faults);
+    let faults = (0..200).flat_map(|seed| protocol.plan(seed).schedule.faults);
     let rules: Vec<LieRule> = faults
         .filter_map(|timed| {
             if let StrikeEffect::Lie(rule) = timed.fault.effect()? { Some(rule.clone()) } else { None }

@@ -1,85 +1,58 @@
-//! Programs that edit their schedules get the plans and the traces that they got from 0.1.5.
+//! An edit that removes the crashes from a schedule also removes those that triggers would inject.
 
-use crate::primary::{Bug, Primary, with_registers};
-use crate::run;
-use seedfast_boundary::checksum::xxh3_64;
-use seedfast_harness::process_cluster::ProcessCluster;
+use crate::operator::run_with_trace;
+use crate::primary::{Bug, with_registers};
+use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
+use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::deviation::Deviation;
-use seedfast_sim::{Fault, Schedule, Target, Timed};
-use seedfast_typed::Typed;
+use seedfast_sim::__private::list_fired_strikes;
+use seedfast_sim::trace::TraceReader;
+use seedfast_sim::{Fault, Schedule};
 
-const SEEDS: u64 = 24;
+const SEEDS: usize = 12;
 
-/// An edit, with the digests of a `Protocol` and of a `ProcessCluster` that make it.
-type PinnedEdit = (fn(&mut Schedule), [u64; 2]);
-
-const EDITS: [PinnedEdit; 9] = [
-    (|_| (), [0xa101a09b95249cd5, 0x30cf728c5cebf41e]),
-    (remove_crashes, [0x74e2464a05402e9b, 0x6101940a94bda9d4]),
-    (remove_all_but_commands, [0x658b1db24f7f3863, 0x25ccacf06cfba9a7]),
-    (halve_durations, [0x7f5699effdfe646b, 0xc392d31989cbbbc6]),
-    (halve_times, [0xba782e925b934d40, 0xaec3ee6a7a683672]),
-    (move_heal, [0x8d74971fcce2da25, 0xd16bc9193d041364]),
-    (swap_nodes, [0x5e2a9073c03dea10, 0xc758d6444eba3496]),
-    (add_commands, [0x8b6ad1bc4101db20, 0x8228729eba43245b]),
-    (|schedule| schedule.faults.reverse(), [0xee7c9a94a611bbe7, 0xba0da027bc0fa955]),
-];
-
-fn remove_crashes(schedule: &mut Schedule) {
-    schedule.faults.retain(|timed| !matches!(timed.fault, Fault::Crash { .. }));
+fn is_crash(fault: &Fault) -> bool {
+    matches!(fault, Fault::Crash { .. })
 }
 
-fn remove_all_but_commands(schedule: &mut Schedule) {
-    schedule.faults.retain(|timed| matches!(timed.fault, Fault::Control { .. } | Fault::Heal));
+/// Replaces a schedule, as the example CRAQ does.
+fn redraw(schedule: &mut Schedule, draw: &mut Draw) {
+    let families = &FaultFamily::DEFAULT;
+    let mix = FaultMix {
+        nodes: schedule.nodes,
+        targets: &[0, 1],
+        families,
+        window: MILLI..3 * SECOND,
+        settle: SECOND,
+    };
+    *schedule = mix.schedule_with_clients(&Draws::new("edits", draw.between(0, u64::MAX)), schedule.clients);
 }
 
-fn halve_durations(schedule: &mut Schedule) {
-    schedule.faults.iter_mut().filter_map(|timed| timed.fault.lasts_mut()).for_each(|lasts| *lasts /= 2);
-}
-
-fn halve_times(schedule: &mut Schedule) {
-    schedule.faults.iter_mut().for_each(|timed| timed.at /= 2);
-}
-
-fn move_heal(schedule: &mut Schedule) {
-    schedule.faults.last_mut().unwrap().at /= 2;
-}
-
-fn swap_nodes(schedule: &mut Schedule) {
-    for timed in &mut schedule.faults {
-        timed.fault.each_endpoint(|endpoint| *endpoint ^= u8::from(*endpoint < 2));
-    }
-}
-
-fn add_commands(schedule: &mut Schedule) {
-    let commands = ["signal 15", "crash at point 3", "world: lose from 1 to 0 skip 0"];
-    let faults = commands.map(|command| Fault::Control { target: Target::Node(1), command: command.into() });
-    let timer = Deviation::Timer { node: 0, id: 0 }.fault();
-    schedule.faults.extend(faults.into_iter().chain([timer]).map(|fault| Timed { at: 5_000_000, fault }));
-}
-
-fn digest(scenario: &dyn Scenario) -> u64 {
-    let of_seed = |seed| format!("{:?} {}", scenario.plan(seed), run(scenario, seed).trace_hash);
-    xxh3_64((0..SEEDS).map(of_seed).collect::<String>().as_bytes())
+/// Returns whether the first seeds with triggers have any crash, be it drawn or triggered.
+fn has_crashes(edit: fn(&mut Schedule, &mut Draw)) -> bool {
+    let protocol = with_registers(Bug::default()).edit_schedule(edit);
+    let plans = (0..1_000).map(|seed| (seed, protocol.plan(seed)));
+    let plans: Vec<_> = plans.filter(|(_, plan)| plan.schedule.has_triggers()).take(SEEDS).collect();
+    assert_eq!(plans.len(), SEEDS);
+    plans.into_iter().any(|(seed, mut plan)| {
+        let (_, trace) = run_with_trace(&protocol, seed, &plan);
+        list_fired_strikes(&mut plan.schedule, &mut TraceReader::new(&trace).unwrap().map(Result::unwrap));
+        plan.schedule.has_fault(&is_crash)
+    })
 }
 
 #[test]
-fn edited_schedules_keep_their_plans_and_traces() {
-    let digests = EDITS.map(|(edit, _)| {
-        let rule = || FaultRule::new([FaultShape::Halves, FaultShape::Pause]).on("n1").at_most(2);
-        let protocol = with_registers(Bug::default())
-            .setting("restart-millis", 1, 1..=9)
-            .rule("own", rule())
-            .edit_schedule(move |schedule, _| edit(schedule))
-            .max_message_delay(Duration::from_millis(400));
-        // Otherwise some plans would also ask for the deployed value, which is no part of a schedule.
-        let protocol =
-            protocol.with_parameters("pinned", &[("restart-millis", "1")].into()).unwrap().unwrap();
-        let cluster = ProcessCluster::new("edits", 3, |setup| Typed::new(Primary::default(), setup.nodes))
-            .rule("own", rule())
-            .edit_schedule(edit);
-        [digest(&protocol), digest(&cluster)]
-    });
-    assert_eq!(digests, EDITS.map(|(_, pinned)| pinned));
+fn removing_the_entries_of_crashes_removes_triggered_ones() {
+    assert!(has_crashes(|_, _| ()));
+    assert!(!has_crashes(|schedule, _| schedule.faults.retain(|timed| !is_crash(&timed.fault))));
+    assert!(!has_crashes(|schedule, _| schedule.retain_faults(|fault| !is_crash(fault))));
+}
+
+#[test]
+fn that_also_holds_for_a_schedule_that_the_edit_has_drawn() {
+    assert!(has_crashes(redraw));
+    assert!(!has_crashes(|schedule, draw| {
+        redraw(schedule, draw);
+        schedule.faults.retain(|timed| !is_crash(&timed.fault));
+    }));
 }

@@ -4,9 +4,9 @@ use crate::commands::command;
 use crate::{run, seeds_with};
 use seedfast_harness::sampler::MILLI;
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::{PlanKey, PlanRun, RunPlan, list_fired_strikes, run_plan};
+use seedfast_sim::__private::{PlanKey, list_fired_strikes, run_plan};
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};
-use seedfast_sim::{Fault, Outcome, World};
+use seedfast_sim::{Fault, Outcome, Plan, RunRequest, World};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -60,10 +60,10 @@ fn late_copies() -> PlanKey {
     PlanKey::of_seed_kind("late copies")
 }
 
-fn traced(scenario: &dyn Scenario, seed: u64, plan: &RunPlan) -> (Outcome, Vec<u8>) {
-    let mut scene = scenario.scene_typed(plan, seed).unwrap();
+fn traced(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> (Outcome, Vec<u8>) {
+    let mut scene = scenario.scene(plan, seed).unwrap();
     let mut trace = Memory::default();
-    let output = run_plan(&mut World::new(), PlanRun::whole(seed, plan), None, &mut *scene, &mut trace);
+    let output = run_plan(&mut World::new(), RunRequest::whole(seed, plan), None, &mut *scene, &mut trace);
     (output.outcome, trace.0)
 }
 
@@ -109,7 +109,7 @@ fn the_plan_says_whether_conditions_precede_the_first_turns() {
     let protocol = judged();
     let seed =
         seeds_with(&protocol, late_copies()).find(|seed| run(&protocol, *seed).broken.is_some()).unwrap();
-    let mut plan = protocol.plan_typed(seed);
+    let mut plan = protocol.plan(seed);
     plan.remove(&PlanKey::ConditionsFirst);
     assert_eq!(traced(&protocol, seed, &plan).0.broken, None);
 }
@@ -124,9 +124,9 @@ fn listing_the_triggers_of_time_zero_keeps_a_run() {
         others.map(|event| format!("{} {:?}", event.at, event.what)).collect()
     };
     for seed in 0..200 {
-        let mut plan = protocol.plan_typed(seed);
+        let mut plan = protocol.plan(seed);
         let (_, drawn) = traced(&protocol, seed, &plan);
-        list_fired_strikes(plan.schedule_mut(), &mut TraceReader::new(&drawn).unwrap().map(Result::unwrap));
+        list_fired_strikes(&mut plan.schedule, &mut TraceReader::new(&drawn).unwrap().map(Result::unwrap));
         assert_eq!(behaviour(&drawn), behaviour(&traced(&protocol, seed, &plan).1), "seed {seed}");
     }
 }
@@ -166,12 +166,12 @@ fn explore_duplicates_only_if_it_is_asked_to() {
 fn a_stated_timeout_is_that_of_every_seed_and_reports_name_it() {
     let stated = || greeters().main_timeout(Duration::from_secs(2)).faults_for(Duration::from_secs(9));
     for seed in 0..100 {
-        let plan = stated().plan_typed(seed);
-        let mut rules = plan.schedule().faults.iter().filter_map(|timed| timed.fault.triggers());
+        let plan = stated().plan(seed);
+        let mut rules = plan.schedule.faults.iter().filter_map(|timed| timed.fault.triggers());
         assert!(rules.all(|rule| rule.timeout == Some(2_000 * MILLI)));
     }
-    let stretched = greeters().main_timeout(Duration::from_secs(2)).plan_typed(0);
-    assert_eq!(stretched.schedule().heal_time(), Some(15_000 * MILLI));
+    let stretched = greeters().main_timeout(Duration::from_secs(2)).plan(0);
+    assert_eq!(stretched.schedule.heal_time(), Some(15_000 * MILLI));
 
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().to_str().unwrap();

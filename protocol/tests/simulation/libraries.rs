@@ -4,9 +4,9 @@ use crate::commands::command;
 use crate::{run, violations};
 use seedfast_protocol::boundary::Now;
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::{PlanKey, PlanRun, RunPlan, run_plan};
-use seedfast_sim::World;
+use seedfast_sim::__private::{PlanKey, run_plan};
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};
+use seedfast_sim::{Plan, RunRequest, World};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
@@ -32,14 +32,14 @@ impl<M: Serialize + DeserializeOwned + Debug, const KIND: u8> TypedProcess for S
 fn kinds<M: Serialize + DeserializeOwned + Debug + 'static, const KIND: u8>(message: fn() -> M) -> [u8; 2] {
     let protocol =
         Protocol::without_clients("kinds", 2, move |_| Sender::<M, KIND>(message())).full_stack_percent(0);
-    let mut released = protocol.plan_typed(0);
+    let mut released = protocol.plan(0);
     released.remove(&PlanKey::InnerKinds);
-    [protocol.plan_typed(0), released].map(|plan| first_kind(&protocol, &plan))
+    [protocol.plan(0), released].map(|plan| first_kind(&protocol, &plan))
 }
 
-fn first_kind(protocol: &dyn Scenario, plan: &RunPlan) -> u8 {
-    let (mut scene, mut trace) = (protocol.scene_typed(plan, 0).unwrap(), Memory::default());
-    run_plan(&mut World::new(), PlanRun::whole(0, plan), None, &mut *scene, &mut trace);
+fn first_kind(protocol: &dyn Scenario, plan: &Plan) -> u8 {
+    let (mut scene, mut trace) = (protocol.scene(plan, 0).unwrap(), Memory::default());
+    run_plan(&mut World::new(), RunRequest::whole(0, plan), None, &mut *scene, &mut trace);
     let mut events = TraceReader::new(&trace.0).unwrap().map(Result::unwrap);
     events
         .find_map(|event| if let EventKind::Send { kind, .. } = event.what { Some(kind) } else { None })

@@ -56,7 +56,7 @@ fn a_burst_beyond_the_queue_arrives_whole() {
 
 #[test]
 fn the_timer_of_the_links_is_not_taken_for_a_timeout() {
-    assert!(ordered(0).plan_typed(0).get(&PlanKey::LongestTimerMillis) <= Some(50));
+    assert!(ordered(0).plan(0).get(&PlanKey::LongestTimerMillis) <= Some(50));
 }
 
 #[test]

@@ -1,12 +1,12 @@
 //! A replicated set whose nodes recover a lost disk from all others.
 
 use crate::committee::Committee;
-use crate::operator::{assert_holds, run_typed};
+use crate::operator::{assert_holds, run_with_trace};
 use crate::{run, seeds_with, violation_of};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::{PlanKey, TimedFault};
+use seedfast_sim::__private::PlanKey;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Impairment, Target};
+use seedfast_sim::{Fault, Impairment, Target, Timed};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -184,19 +184,19 @@ fn a_node_need_not_converge_while_its_recovery_waits_for_an_impaired_member() {
             nodes.len() == 3 && nodes.iter().all(|node| !node.lacks_data)
         });
     let seed = seeds_with(&protocol, PlanKey::Founders).next().unwrap();
-    let mut plan = protocol.plan_typed(seed);
+    let mut plan = protocol.plan(seed);
     let down = Fault::Impair { target: Target::Node(0), how: Impairment::Down, lasts: None };
-    plan.schedule_mut().faults = vec![
-        TimedFault::new(500_000_000, down),
-        TimedFault::new(600_000_000, PlannedStrike::new(1, StrikeEffect::Wipe { lasts: 1_000_000 })),
-        TimedFault::new(900_000_000, Fault::Heal),
+    plan.schedule.faults = vec![
+        Timed::new(500_000_000, down),
+        Timed::new(600_000_000, PlannedStrike::new(1, StrikeEffect::Wipe { lasts: 1_000_000 })),
+        Timed::new(900_000_000, Fault::Heal),
     ];
-    assert_eq!(run_typed(&protocol, seed, &plan).0.broken, None);
+    assert_eq!(run_with_trace(&protocol, seed, &plan).0.broken, None);
 }
 
 #[test]
 fn a_condition_on_a_type_that_no_node_has_is_refused() {
     let protocol = restoring(MirrorBug::None).restored_when(|_: &Committee| true);
-    let mistake = protocol.scene_typed(&protocol.plan_typed(0), 0).err().unwrap();
+    let mistake = protocol.scene(&protocol.plan(0), 0).err().unwrap();
     assert!(mistake.contains("Committee`, but no node has that type"), "{mistake}");
 }

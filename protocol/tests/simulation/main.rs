@@ -48,7 +48,7 @@ fn run(scenario: &dyn Scenario, seed: u64) -> Outcome {
 
 /// Returns the seeds whose plans have a setting of the engine.
 fn seeds_with(scenario: &dyn Scenario, key: PlanKey) -> impl Iterator<Item = u64> {
-    (0..2_000).filter(move |seed| scenario.plan_typed(*seed).has(&key))
+    (0..2_000).filter(move |seed| scenario.plan(*seed).has(&key))
 }
 
 fn violations(scenario: &dyn Scenario, seeds: u64) -> impl Iterator<Item = Violation> {

@@ -9,13 +9,11 @@ use crate::committee::{Committee, CommitteeResponse, fixed_committee};
 use crate::regressions::is_isolated;
 use crate::{run, violation_of};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::{
-    OperatorStep, OperatorVerb, PlanKey, PlanRun, RunPlan, TimedFault, list_fired_strikes, run_plan,
-};
+use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey, list_fired_strikes, run_plan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{Memory, TraceReader};
-use seedfast_sim::{Fault, Outcome, World};
+use seedfast_sim::{Fault, Outcome, Plan, RunRequest, Timed, World};
 
 fn operated(
     mode: CommitteeMode,
@@ -60,16 +58,19 @@ pub(crate) fn assert_holds(scenario: &dyn Scenario, seeds: u64, counts: &[(&str,
     }
 }
 
-pub(crate) fn run_typed(scenario: &dyn Scenario, seed: u64, plan: &RunPlan) -> (Outcome, Vec<u8>) {
-    let (mut scene, mut trace) = (scenario.scene_typed(plan, seed).unwrap(), Memory::default());
-    (run_plan(&mut World::new(), PlanRun::whole(seed, plan), None, &mut *scene, &mut trace).outcome, trace.0)
+pub(crate) fn run_with_trace(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> (Outcome, Vec<u8>) {
+    let (mut scene, mut trace) = (scenario.scene(plan, seed).unwrap(), Memory::default());
+    (
+        run_plan(&mut World::new(), RunRequest::whole(seed, plan), None, &mut *scene, &mut trace).outcome,
+        trace.0,
+    )
 }
 
 const REPLACED: (&str, &str) = ("lost disks", "nodes replaced");
 
 /// Whether a node is asked to add a spare on its own side, at the moment at which a partition begins.
-fn has_rival_change(plan: &RunPlan) -> bool {
-    plan.schedule().faults.windows(2).any(|pair| match (pair[0].fault.effect(), pair[1].fault.effect()) {
+fn has_rival_change(plan: &Plan) -> bool {
+    plan.schedule.faults.windows(2).any(|pair| match (pair[0].fault.effect(), pair[1].fault.effect()) {
         (Some(StrikeEffect::Split { sides, .. }), Some(StrikeEffect::Operator(step))) => {
             pair[0].at == pair[1].at
                 && step.does == OperatorVerb::Add
@@ -82,8 +83,7 @@ fn has_rival_change(plan: &RunPlan) -> bool {
 
 #[test]
 fn the_sides_of_a_partition_get_rival_changes_unless_delays_are_bounded() {
-    let has_any =
-        |protocol: Protocol<Committee>| (0..300).any(|seed| has_rival_change(&protocol.plan_typed(seed)));
+    let has_any = |protocol: Protocol<Committee>| (0..300).any(|seed| has_rival_change(&protocol.plan(seed)));
     assert!(has_any(stepwise(Plain)));
     assert!(!has_any(stepwise(Plain).max_message_delay(Duration::from_millis(20))));
 }
@@ -141,23 +141,23 @@ fn a_protocol_can_choose_its_own_members() {
 #[test]
 fn a_protocol_that_chooses_its_members_keeps_its_spares() {
     let protocol = fixed_committee(Volunteers).changes_members();
-    let mut plan = protocol.plan_typed(0);
-    let schedule = plan.schedule_mut();
+    let mut plan = protocol.plan(0);
+    let schedule = &mut plan.schedule;
     schedule.nodes -= 1;
     schedule.clocks.clear();
     schedule.faults.retain(|timed| timed.fault == Fault::Heal);
-    let mistake = protocol.scene_typed(&plan, 0).err().unwrap();
+    let mistake = protocol.scene(&plan, 0).err().unwrap();
     assert!(mistake.contains("lacks the spares"), "{mistake}");
 }
 
 #[test]
 fn no_node_is_switched_off_without_crashes() {
-    let is_switch_off = |timed: &TimedFault| match timed.fault.effect() {
+    let is_switch_off = |timed: &Timed| match timed.fault.effect() {
         Some(StrikeEffect::Operator(step)) => step.does == OperatorVerb::SwitchOff,
         _ => false,
     };
     let switches_off = |protocol: Protocol<Committee>| {
-        (0..100).any(|seed| protocol.plan_typed(seed).schedule().faults.iter().any(is_switch_off))
+        (0..100).any(|seed| protocol.plan(seed).schedule.faults.iter().any(is_switch_off))
     };
     assert!(switches_off(stepwise(Plain)));
     assert!(!switches_off(stepwise(Plain).faults(&[FaultFamily::Partitions])));
@@ -184,12 +184,12 @@ fn listing_the_triggered_steps_does_not_change_a_run() {
     let protocol = stepwise(Plain);
     let mut triggered = 0;
     for seed in 0..40 {
-        let mut plan = protocol.plan_typed(seed);
-        let (drawn, trace) = run_typed(&protocol, seed, &plan);
-        list_fired_strikes(plan.schedule_mut(), &mut TraceReader::new(&trace).unwrap().map(Result::unwrap));
-        let (listed, _) = run_typed(&protocol, seed, &plan);
+        let mut plan = protocol.plan(seed);
+        let (drawn, trace) = run_with_trace(&protocol, seed, &plan);
+        list_fired_strikes(&mut plan.schedule, &mut TraceReader::new(&trace).unwrap().map(Result::unwrap));
+        let (listed, _) = run_with_trace(&protocol, seed, &plan);
         assert_eq!((listed.delivered, listed.sim_nanos), (drawn.delivered, drawn.sim_nanos), "seed {seed}");
-        let strikes = plan.schedule().faults.iter().filter_map(|timed| timed.fault.strike());
+        let strikes = plan.schedule.faults.iter().filter_map(|timed| timed.fault.strike());
         triggered += strikes
             .filter(|strike| strike.is_triggered() && matches!(strike.effect, StrikeEffect::Operator(_)))
             .count();
@@ -201,9 +201,9 @@ fn listing_the_triggered_steps_does_not_change_a_run() {
 fn no_part_of_a_plan_raises_an_alarm() {
     let protocol = stepwise(Plain).judge("limits", || WithinLimits(&[3, 4, 5]));
     for seed in 0..150 {
-        let mut plan = protocol.plan_typed(seed);
-        plan.schedule_mut().faults.retain(|timed| timed.fault == Fault::Heal || timed.at % 2 == 0);
-        assert_eq!(run_typed(&protocol, seed + 1, &plan).0.broken, None, "seed {seed}");
+        let mut plan = protocol.plan(seed);
+        plan.schedule.faults.retain(|timed| timed.fault == Fault::Heal || timed.at % 2 == 0);
+        assert_eq!(run_with_trace(&protocol, seed + 1, &plan).0.broken, None, "seed {seed}");
     }
 }
 
@@ -242,10 +242,10 @@ fn a_campaign_without_any_change_gets_a_warning() {
 fn mistakes_are_named() {
     let mistake = |protocol: &Protocol<Committee>, step: Option<OperatorStep>| {
         let mut plan =
-            (0..).map(|seed| protocol.plan_typed(seed)).find(|plan| plan.has(&PlanKey::Founders)).unwrap();
+            (0..).map(|seed| protocol.plan(seed)).find(|plan| plan.has(&PlanKey::Founders)).unwrap();
         let strike = step.map(|step| PlannedStrike::new(0, StrikeEffect::Operator(step)));
-        plan.schedule_mut().faults.extend(strike.map(|strike| TimedFault::new(1, strike)));
-        protocol.scene_typed(&plan, 0).err().unwrap()
+        plan.schedule.faults.extend(strike.map(|strike| Timed::new(1, strike)));
+        protocol.scene(&plan, 0).err().unwrap()
     };
     assert!(
         mistake(&fixed_committee(Plain).operator(Operator::members(Add, Remove)), None)

@@ -5,13 +5,13 @@ use crate::{run, seeds_with, violations};
 use seedfast_harness::rules::FaultRule;
 use seedfast_harness::sampler::{MILLI, SECOND};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::{PlanKey, RunSchedule, fired_strikes};
+use seedfast_sim::__private::{PlanKey, fired_strikes};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Memory, TraceReader};
-use seedfast_sim::{Fault, World};
+use seedfast_sim::{Fault, Schedule, World};
 
-fn schedules(protocol: &Protocol<Gossip>) -> impl Iterator<Item = RunSchedule> {
-    (0..500).map(|seed| protocol.plan_typed(seed).into_schedule())
+fn schedules(protocol: &Protocol<Gossip>) -> impl Iterator<Item = Schedule> {
+    (0..500).map(|seed| protocol.plan(seed).schedule)
 }
 
 /// Returns the share of the seeds whose faults end at this second.
@@ -75,7 +75,7 @@ fn triggers_last_to_the_end_of_a_long_run() {
 
 #[test]
 fn seeds_with_triggers_get_further_faults_of_the_chosen_families() {
-    let kinds: [fn(&RunSchedule) -> bool; 4] = [
+    let kinds: [fn(&Schedule) -> bool; 4] = [
         |schedule| schedule.network.duplication >= 100_000,
         |schedule| schedule.has_fault(&|fault| matches!(fault, Fault::Step { .. })),
         |schedule| {
@@ -112,9 +112,7 @@ fn phases_stay_within_the_bounds_of_the_user() {
 fn a_backoff_gets_a_racing_clock_and_time_to_recover() {
     let protocol = gossip(Quirk::BacksOff, 100).safe_with_any_timing();
     let seed = seeds_with(&protocol, PlanKey::GraceMillis).next().expect("a seed has early timers");
-    assert!(
-        protocol.plan_typed(seed).schedule().faults.iter().all(|timed| timed.fault.deviation().is_none())
-    );
+    assert!(protocol.plan(seed).schedule.faults.iter().all(|timed| timed.fault.deviation().is_none()));
     assert_eq!(run(&protocol, seed).broken, None);
 }
 

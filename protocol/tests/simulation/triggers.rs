@@ -65,7 +65,7 @@ fn counting(has_bug: bool) -> ProcessCluster {
 /// Returns a seed that fails after its only power loss, which is thus the cause.
 fn triggered_failure() -> u64 {
     let cluster = counting(true);
-    let has_triggers = |seed: &u64| cluster.plan_typed(*seed).schedule().has_triggers();
+    let has_triggers = |seed: &u64| cluster.plan(*seed).schedule.has_triggers();
     let fails_after_one = |seed: &u64| {
         let outcome = run(&cluster, *seed);
         outcome.broken.is_some() && outcome.effects.get("power-loss") == Some(&1)

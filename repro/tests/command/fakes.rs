@@ -104,7 +104,7 @@ impl Scenario for Pings {
         let mut random = Random::new(&entropy);
         let mut plan = Plan::default();
         // Every fifth seed is one in which the flaw shows.
-        plan.workload.insert("flawed".to_owned(), u64::from(seed % 5 == 3));
+        plan.workload.insert("flawed".into(), u64::from(seed % 5 == 3));
         plan.schedule = Schedule {
             nodes: 3,
             end: 200 * MILLIS,
@@ -128,7 +128,7 @@ impl Scenario for Pings {
             return Err("it refuses every plan".to_owned());
         }
         assert!(self.flaw != Flaw::ScenePanics, "this scenario cannot create a scene");
-        let flawed = plan.workload.get("flawed").ok_or("the workload has no setting `flawed`")?;
+        let flawed = plan.workload.get(&"flawed".into()).ok_or("the workload has no setting `flawed`")?;
         Ok(Box::new(Judge { flaw: if *flawed == 1 { self.flaw } else { Flaw::None }, seen: 0 }))
     }
 }

@@ -40,7 +40,7 @@ impl Scenario for TwoPanics {
     fn plan(&self, seed: u64) -> Plan {
         let workload = [("variant", seed), ("free", 7), ("pinned", 7)];
         let schedule = Schedule { nodes: 1, end: 1, ..Schedule::default() };
-        Plan { workload: workload.map(|(name, value)| (name.to_owned(), value)).into(), schedule }
+        Plan { workload: workload.map(|(name, value)| (name.into(), value)).into(), schedule }
     }
 
     fn pinned(&self) -> Vec<&'static str> {
@@ -48,7 +48,7 @@ impl Scenario for TwoPanics {
     }
 
     fn scene(&self, plan: &Plan, _: u64) -> Result<Box<dyn Scene>, String> {
-        Ok(Box::new(Panicking { variant: plan.workload["variant"] }))
+        Ok(Box::new(Panicking { variant: plan.workload[&"variant".into()] }))
     }
 }
 

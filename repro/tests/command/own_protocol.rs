@@ -86,7 +86,7 @@ impl Scenario for Bug {
         let network = Network::between(MILLI, MILLI);
         let schedule =
             Schedule { nodes: 3, clients: 2, end: 1000 * MILLI, network, faults, ..Schedule::default() };
-        Plan { workload: [("window".to_owned(), 4)].into(), schedule }
+        Plan { workload: [("window".into(), 4)].into(), schedule }
     }
 
     fn scene(&self, plan: &Plan, _: u64) -> Result<Box<dyn Scene>, String> {
@@ -111,7 +111,7 @@ impl Scene for EchoScene {
         if node != SERVER {
             return Box::new(Idle);
         }
-        let is_too_small = self.plan.schedule.nodes < 3 || self.plan.workload["window"] == 0;
+        let is_too_small = self.plan.schedule.nodes < 3 || self.plan.workload[&"window".into()] == 0;
         Box::new(Server {
             stalls_after_restart: self.bug == Bug::StallsAfterRestart,
             is_stalled: is_too_small || self.bug == Bug::AlwaysStalls,

@@ -124,7 +124,7 @@ impl Scenario for EndlessControls {
 
     fn plan(&self, seed: u64) -> Plan {
         let mut plan = all()[0].plan(seed);
-        plan.workload.insert(self.0.key(), 1);
+        plan.workload.insert(self.0.key().into(), 1);
         plan
     }
 

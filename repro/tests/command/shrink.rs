@@ -103,7 +103,7 @@ fn workload_numbers_and_violations_at_the_end_are_shrunk() {
         assert_eq!(object["faults"], serde_json::json!([]), "the pause does not contribute to the failure");
         assert_eq!(object["settings"], serde_json::json!(["workload: flawed 1"]), "{object}");
         let small = Bundle::read(Path::new(&out)).expect("it was just written");
-        assert_eq!(small.plan.workload["flawed"], 1, "the failure needs this setting");
+        assert_eq!(small.plan.workload[&"flawed".into()], 1, "the failure needs this setting");
         // They all fail without faults, and only a panic is certainly no stall of the smaller cluster.
         assert_eq!(small.plan.schedule.nodes < 3, scenario == "panics", "{scenario}");
     }

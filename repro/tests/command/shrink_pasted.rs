@@ -8,7 +8,7 @@ fn toy_double_vote_26_t1() {
     seedfast::replay_bundle(
         &seedfast_scenarios::all(),
         r#"
-format = 8
+format = 9
 scenario = "toy"
 seed = 26
 plan_hash = "55c4911021f7fcce"

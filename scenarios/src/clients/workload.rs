@@ -4,7 +4,7 @@ use seedfast_core::paxos::{Config, NEWEST_VERSION};
 use seedfast_core::{GroupId, PeerSet};
 use seedfast_kv::Limits;
 use seedfast_sim::__private::PlanKey;
-use std::collections::BTreeMap;
+use seedfast_sim::PlanNumbers;
 
 const MICRO: u64 = 1_000;
 const MILLI: u64 = 1_000_000;
@@ -27,9 +27,9 @@ pub struct Setting {
 }
 
 /// Whether a plan may have a number: a setting, or the name of its kind of seed.
-fn is_known(name: &str) -> bool {
-    SETTINGS.iter().any(|setting| setting.name == name)
-        || matches!(PlanKey::named(name), PlanKey::SeedKind(_))
+fn is_known(key: &PlanKey) -> bool {
+    let name = key.to_string();
+    matches!(key, PlanKey::SeedKind(_)) || SETTINGS.iter().any(|setting| setting.name == name)
 }
 
 macro_rules! settings {
@@ -59,19 +59,19 @@ macro_rules! settings {
 
         impl Workload {
             /// Returns the numbers as a plan holds them.
-            pub fn to_plan(&self) -> BTreeMap<String, u64> {
-                BTreeMap::from([$(($name.to_string(), self.$field),)*])
+            pub fn to_plan(&self) -> PlanNumbers {
+                PlanNumbers::from([$((PlanKey::named($name), self.$field),)*])
             }
 
             /// Reads the numbers of a plan.
             ///
             /// # Errors
             /// The first number that is unknown, missing or out of range, in one sentence.
-            pub fn from_plan(plan: &BTreeMap<String, u64>) -> Result<Self, String> {
+            pub fn from_plan(plan: &PlanNumbers) -> Result<Self, String> {
                 if let Some(unknown) = plan.keys().find(|key| !is_known(key)) {
                     return Err(format!("the workload has no number called `{unknown}`"));
                 }
-                let read = |setting: &Setting| match plan.get(setting.name).or(setting.before.as_ref()) {
+                let read = |setting: &Setting| match plan.get(&setting.name.into()).or(setting.before.as_ref()) {
                     None => Err(format!("the workload lacks `{}`: {}", setting.name, setting.about)),
                     Some(value) if !(setting.least..=setting.most).contains(value) => Err(format!(
                         "the workload's `{}` is {value} and must lie between {} and {}",
@@ -264,14 +264,14 @@ mod tests {
 
     #[test]
     fn an_invalid_workload_is_refused_with_a_reason() {
-        let wrong = |change: fn(&mut BTreeMap<String, u64>)| {
+        let wrong = |change: fn(&mut PlanNumbers)| {
             let mut plan = EXAMPLE.to_plan();
             change(&mut plan);
             Workload::from_plan(&plan).expect_err("the plan is invalid")
         };
         let unknown = wrong(|plan| _ = plan.insert("colour".into(), 3));
         assert_eq!(unknown, "the workload has no number called `colour`");
-        let missing = wrong(|plan| _ = plan.remove("lists"));
+        let missing = wrong(|plan| _ = plan.remove(&"lists".into()));
         assert_eq!(missing, "the workload lacks `lists`: The number of list keys.");
         let range = wrong(|plan| _ = plan.insert("lists".into(), 65));
         assert_eq!(range, "the workload's `lists` is 65 and must lie between 1 and 64");

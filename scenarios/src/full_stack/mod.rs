@@ -68,10 +68,11 @@ impl Mix {
     /// messages to its own.
     pub fn plan_of_bare_replicas(&self, seed: u64) -> Plan {
         let (mut plan, calm) = (self.plan(seed), self.calm());
-        for (name, value) in &mut plan.workload {
+        for (key, value) in &mut plan.workload {
+            let name = key.to_string();
             let layers = ["node-numbers", "uncounted", "first-slot", "last-round", "stray"];
             if layers.contains(&name.as_str()) || name.starts_with("store-") {
-                *value = calm[name];
+                *value = calm[key];
             }
         }
         plan
@@ -94,17 +95,17 @@ fn with_faults(seed: u64) -> Plan {
     if plan.schedule.faults.iter().any(|timed| matches!(timed.fault, Fault::Impair { .. })) {
         // Requests wait in this scenario instead of being refused. If only a few could wait at a time, each would
         // wait for longer than its client does, and none would be answered in time.
-        plan.workload.insert("waiting".into(), EVERYTHING.calm()["waiting"]);
+        plan.workload.insert("waiting".into(), EVERYTHING.calm()[&"waiting".into()]);
         // The outcome of commands without a name is often unknown. With few registers, the linearizability search
         // would take too long.
         plan.workload.insert("registers".into(), 12);
         // Such commands cannot be retried either, and with a leader that is 100 ms away each takes four times that
         // latency.
-        let attempt = plan.workload["attempt-millis"].max(1_000);
+        let attempt = plan.workload[&"attempt-millis".into()].max(1_000);
         plan.workload.insert("attempt-millis".into(), attempt);
         // With fewer sessions than clients, each new session evicts another one before its first command is
         // decided.
-        let sessions = plan.workload["sessions"].max(u64::from(plan.schedule.clients));
+        let sessions = plan.workload[&"sessions".into()].max(u64::from(plan.schedule.clients));
         plan.workload.insert("sessions".into(), sessions);
     }
     // Commands sent over RESP have no name, so that the oracles cannot compute how full the store is.

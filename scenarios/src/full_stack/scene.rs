@@ -57,7 +57,7 @@ impl FullStack {
     ) -> Result<Self, String> {
         let inner = Rc::new(RefCell::new(inner.behind_streams()));
         let nodes = plan.schedule.nodes;
-        let resp = plan.workload.get("resp").copied().unwrap_or(0);
+        let resp = plan.workload.get(&"resp".into()).copied().unwrap_or(0);
         if resp >= u64::from(plan.schedule.clients) {
             return Err(format!(
                 "{resp} of {} clients use RESP, but the last client needs a session: lower `resp`",

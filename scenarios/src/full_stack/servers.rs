@@ -9,8 +9,7 @@ use crate::deadlines::Deadlines;
 use crate::paxos_scene::{config, heal_time};
 use crate::sampler::{Draws, MILLI, SECOND};
 use crate::workload::{self, Workload};
-use seedfast_sim::{Fault, Plan, Probe, Scenario, Scene, Schedule};
-use std::collections::BTreeMap;
+use seedfast_sim::{Fault, Plan, PlanNumbers, Probe, Scenario, Scene, Schedule};
 
 /// The value of `--cluster`.
 pub const MEMBERS: &str = "0=n0:7002/7001,1=n1:7002/7001,2=n2:7002/7001";
@@ -79,7 +78,7 @@ impl Scenario for ShippedServers {
         Plan { workload: workload.to_plan(), schedule }
     }
 
-    fn calm(&self) -> BTreeMap<String, u64> {
+    fn calm(&self) -> PlanNumbers {
         with_shipped_settings(&workload::calm()).to_plan()
     }
 

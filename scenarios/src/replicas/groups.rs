@@ -17,8 +17,8 @@ use seedfast_core::{
 };
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, Fault, Formatted, Plan, Probe, Progress,
-    Scenario, Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, Fault, Formatted, Plan, PlanNumbers, Probe,
+    Progress, Scenario, Scene, Seen, Violation,
 };
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ impl Scenario for GroupsScenario {
         crate::library::small_scope::of_plan(self.plan(seed))
     }
 
-    fn calm(&self) -> BTreeMap<String, u64> {
+    fn calm(&self) -> PlanNumbers {
         Workload { groups: 2, ..workload::calm() }.to_plan()
     }
 
@@ -102,7 +102,7 @@ pub(crate) fn plan(mut sketch: Sketch) -> Plan {
 
 /// Creates the scene of a plan with any number of groups.
 pub(crate) fn scene(plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
-    if plan.workload.get("groups").is_none_or(|groups| *groups == 1) {
+    if plan.workload.get(&"groups".into()).is_none_or(|groups| *groups == 1) {
         return Ok(Box::new(PaxosScene::new(plan, seed)?));
     }
     let (workload, mut own) = (Workload::from_plan(&plan.workload)?, plan.clone());

@@ -41,7 +41,7 @@ fn the_forged_version_of_a_snapshot_is_unknown() {
 #[test]
 fn a_plan_without_an_optional_number_is_accepted() {
     let mut plan = STORE.plan(1);
-    assert!(plan.workload.remove("all-keys-percent").is_some());
+    assert!(plan.workload.remove(&"all-keys-percent".into()).is_some());
     assert!(STORE.scene(&plan, 1).is_ok());
 }
 
@@ -67,7 +67,7 @@ fn every_frame_arrives_whole_once_and_in_time() {
 fn some_clients_use_resp_and_the_probe_never_does() {
     let clients = |seed| {
         let plan = FULL_STACK.plan(seed);
-        (plan.workload["resp"], u64::from(plan.schedule.clients))
+        (plan.workload[&"resp".into()], u64::from(plan.schedule.clients))
     };
     assert!((0..500).map(clients).all(|(resp, clients)| resp < clients));
     let all = (0..500).map(clients).filter(|(resp, clients)| resp + 1 == *clients).count();
@@ -77,7 +77,7 @@ fn some_clients_use_resp_and_the_probe_never_does() {
 
 #[test]
 fn a_full_store_accepts_deletions() {
-    let fills = |seed: &u64| CONNECTIONS.plan(*seed).workload["smallest"] == 1;
+    let fills = |seed: &u64| CONNECTIONS.plan(*seed).workload[&"smallest".into()] == 1;
     let seed = (0..1_000).find(fills).expect("some plans fill the store");
     assert_eq!(run(&CONNECTIONS, seed).broken, None, "seed {seed}");
 }

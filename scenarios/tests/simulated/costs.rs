@@ -9,10 +9,13 @@ const MAX_TRACE_BYTES: u64 = 200_000_000;
 /// Returns a number that grows with the count and the size of the snapshots that a plan forces.
 fn snapshot_load(plan: &Plan) -> u64 {
     let workload = &plan.workload;
-    let written = workload["commands"] * workload["padding"];
-    let interval_kib = workload["snapshot-kib"].min(workload["log-kib"] / 2).min(workload["journal-kib"] / 2);
-    let snapshots = ((written >> 10) / interval_kib).max(workload["commands"] / workload["snapshot-slots"]);
-    snapshots * written.min(workload["store-total"]) * u64::from(plan.schedule.nodes)
+    let written = workload[&"commands".into()] * workload[&"padding".into()];
+    let interval_kib = workload[&"snapshot-kib".into()]
+        .min(workload[&"log-kib".into()] / 2)
+        .min(workload[&"journal-kib".into()] / 2);
+    let snapshots = ((written >> 10) / interval_kib)
+        .max(workload[&"commands".into()] / workload[&"snapshot-slots".into()]);
+    snapshots * written.min(workload[&"store-total".into()]) * u64::from(plan.schedule.nodes)
 }
 
 #[test]

@@ -10,9 +10,13 @@ macro_rules! names {
     ($function:ident, $all:ident, $kind:ident: $($variant:ident)*) => {
         const $all: &[&str] = &[$(stringify!($variant)),*];
 
+        // `Fault` is non-exhaustive, so this lint takes the place of the compiler's demand for each name.
+        #[deny(clippy::wildcard_enum_match_arm)]
+        #[allow(unreachable_patterns, reason = "`Impairment` is exhaustive")]
         fn $function(value: &$kind) -> &'static str {
             match value {
                 $($kind::$variant { .. } => stringify!($variant),)*
+                _ => panic!("{value:?} is not listed"),
             }
         }
     };
@@ -20,7 +24,7 @@ macro_rules! names {
 
 names!(fault_name, FAULTS, Fault:
     Crash Restart Pause Slow Partition Isolate Sever Flap Clog Degrade Starve Drift Step Freeze DiskDegrade FailSync
-    FailWrite LoseWrite Misdirect DiskFull Unreadable Rot LoseDevices Impair Control Heal);
+    FailWrite LoseWrite Misdirect DiskFull Unreadable Rot LoseDevices Impair Control Heal Strike Deviation Program);
 names!(impairment_name, IMPAIRMENTS, Impairment:
     Down CannotSend CannotReceive CannotReceiveFrom CutOffFrom DevicesHang DevicesSlow FarAway);
 
@@ -36,9 +40,11 @@ fn every_kind_of_fault_is_drawn() {
             }
         }
     }
-    // Crashed nodes restart by themselves; stories and tests restart them explicitly.
-    let missing: Vec<_> =
-        FAULTS.iter().filter(|name| !faults.contains(*name) && **name != "Restart").collect();
+    // Crashed nodes restart by themselves; stories and tests restart them explicitly. Replicas are no programs, and `shared.rs` covers deviations.
+    let missing: Vec<_> = FAULTS
+        .iter()
+        .filter(|name| !faults.contains(*name) && !["Restart", "Deviation", "Program"].contains(name))
+        .collect();
     assert!(missing.is_empty(), "no plan contains {missing:?}");
     let missing: Vec<_> = IMPAIRMENTS.iter().filter(|name| !impairments.contains(*name)).collect();
     assert!(missing.is_empty(), "no plan contains {missing:?}");

@@ -7,7 +7,6 @@ use seedfast_scenarios::library::{
     ALL, EVERYTHING, FULL_DISK, NO_GOOD_COPY, PARTIAL_FAILURE, RDMA, RECONFIGURATION, SNAPSHOTS, STANDARD,
 };
 use seedfast_scenarios::transport::TRANSPORT;
-use seedfast_sim::__private::RunPlan;
 use seedfast_sim::{NoTrace, Plan, Scenario, World};
 
 #[test]
@@ -73,8 +72,8 @@ fn nearly_every_seed_of_everything_has_a_crash_a_partition_and_a_leader_change()
     let mut world = World::new();
     // One or two replicas cannot be partitioned so that a quorum continues.
     // A seed from the table of kinds has only the faults of its kind.
-    let is_judged = |plan: RunPlan| plan.schedule().nodes > 2 && plan.seed_kind().is_none();
-    let seeds: Vec<u64> = (0..300).filter(|seed| is_judged(EVERYTHING.plan_typed(*seed))).collect();
+    let is_judged = |plan: Plan| plan.schedule.nodes > 2 && plan.seed_kind().is_none();
+    let seeds: Vec<u64> = (0..300).filter(|seed| is_judged(EVERYTHING.plan(*seed))).collect();
     let is_full = |seed: &&u64| Efficacy::of(&run(&mut world, &EVERYTHING, **seed)).is_full();
     let full = seeds.iter().filter(is_full).count();
     assert!(full * 100 >= seeds.len() * 95, "{full} of {}", seeds.len());
@@ -86,7 +85,7 @@ fn the_standard_schedule_matches_its_description() {
     for seed in 0..3 {
         let plan = STANDARD.plan(seed);
         assert_eq!(
-            (plan.schedule.nodes, plan.schedule.end, plan.workload["commands"]),
+            (plan.schedule.nodes, plan.schedule.end, plan.workload[&"commands".into()]),
             (5, 60_000_000_000, 500)
         );
         let outcome = run(&mut world, &STANDARD, seed);
@@ -294,8 +293,9 @@ fn a_full_store_that_reports_no_size_is_not_taken_for_overloaded() {
 fn plans_with_small_areas_reach_the_quota() {
     let mut world = World::new();
     for (scenario, sizeless) in [(&EVERYTHING, 0), (&SNAPSHOTS, 0), (&EVERYTHING, 1), (&SNAPSHOTS, 2)] {
-        let is_wanted =
-            |plan: Plan| plan.workload["area-percent"] < 100 && plan.workload["sizeless"] == sizeless;
+        let is_wanted = |plan: Plan| {
+            plan.workload[&"area-percent".into()] < 100 && plan.workload[&"sizeless".into()] == sizeless
+        };
         let seeds = (0..2_000).filter(|seed| is_wanted(scenario.plan(*seed)));
         let mut reached = 0;
         for seed in seeds.take(12) {
@@ -326,7 +326,7 @@ fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal
 #[test]
 fn a_plan_with_slow_syncs_gets_a_journal_for_what_clients_write_during_them() {
     let seed = 231_150_277_424_664;
-    assert_eq!(EVERYTHING.plan(seed).workload["journal-kib"], 176);
+    assert_eq!(EVERYTHING.plan(seed).workload[&"journal-kib".into()], 176);
     assert_eq!(run(&mut World::new(), &EVERYTHING, seed).broken, None);
 }
 
@@ -365,7 +365,7 @@ fn stale_reads_are_caught_when_a_clock_breaks_the_bound_of_leases() {
 #[test]
 fn a_small_member_that_is_absent_from_the_start_is_not_outgrown() {
     let is_wanted =
-        |plan: Plan| plan.workload["piece-bytes"] == 920 && plan.schedule.faults[0].at == 1_000_000;
+        |plan: Plan| plan.workload[&"piece-bytes".into()] == 920 && plan.schedule.faults[0].at == 1_000_000;
     let seeds: Vec<u64> = (0..1_000).filter(|seed| is_wanted(SNAPSHOTS.plan(*seed))).take(4).collect();
     assert_eq!(seeds.len(), 4);
     for seed in seeds {

@@ -15,19 +15,19 @@ macro_rules! has_fault {
 }
 
 const FEATURES: [RunTrait; 13] = [
-    ("leases", |plan| plan.workload["clock-drift"] > 0, &["read-with-lease"]),
-    ("follower reads", |plan| plan.workload["anywhere-percent"] > 0, &["read-at-follower"]),
-    ("expiry", |plan| plan.workload["keys"] > 0, &["effect.expiry"]),
-    ("mass expiry", |plan| plan.workload["expiring-keys"] > 0, &["effect.mass-expiry"]),
-    ("transactions", |plan| plan.workload["keys"] > 0, &["effect.transaction"]),
-    ("members", |plan| plan.workload["spares"] > 0, &["learner-promoted", "member-removed"]),
+    ("leases", |plan| plan.workload[&"clock-drift".into()] > 0, &["read-with-lease"]),
+    ("follower reads", |plan| plan.workload[&"anywhere-percent".into()] > 0, &["read-at-follower"]),
+    ("expiry", |plan| plan.workload[&"keys".into()] > 0, &["effect.expiry"]),
+    ("mass expiry", |plan| plan.workload[&"expiring-keys".into()] > 0, &["effect.mass-expiry"]),
+    ("transactions", |plan| plan.workload[&"keys".into()] > 0, &["effect.transaction"]),
+    ("members", |plan| plan.workload[&"spares".into()] > 0, &["learner-promoted", "member-removed"]),
     ("transfers", |plan| has_command(plan, "transfer"), &["took-over"]),
-    ("groups", |plan| plan.workload["groups"] > 1, &["sync-shared"]),
-    ("old builds", |plan| plan.workload["old-builds-millis"] > 0, &[]),
+    ("groups", |plan| plan.workload[&"groups".into()] > 1, &["sync-shared"]),
+    ("old builds", |plan| plan.workload[&"old-builds-millis".into()] > 0, &[]),
     ("upgrades", |plan| has_command(plan, "upgrade"), &["upgrade-proposed"]),
     ("forced upgrades", |plan| has_command(plan, "force"), &["upgrade-proposed"]),
-    ("one-sided accepts", |plan| plan.workload["regions"] > 0, &["remote-vote-counted"]),
-    ("NVM", |plan| plan.workload["nvm"] & 1 == 1, &[]),
+    ("one-sided accepts", |plan| plan.workload[&"regions".into()] > 0, &["remote-vote-counted"]),
+    ("NVM", |plan| plan.workload[&"nvm".into()] & 1 == 1, &[]),
 ];
 
 const FAULTS: [RunTrait; 19] = [
@@ -107,11 +107,19 @@ fn every_pair_takes_effect_in_one_run_or_is_listed() {
 #[test]
 fn flushes_legacy_stores_and_refusals_each_take_effect_in_several_of_the_first_seeds() {
     let corners: [RunTrait; 5] = [
-        ("flushes", |plan| plan.workload["flush-percent"] > 0, &["effect.flushed-key"]),
-        ("legacy stores", |plan| plan.workload["legacy"] > 0, &["effect.migrated-key"]),
-        ("refusals in old logs", |plan| plan.workload["old-builds-millis"] > 0, &["effect.logged-too-new"]),
-        ("sessions after a refusal", |plan| plan.workload["obstinate"] > 0, &["effect.resumed-session"]),
-        ("unknown commands", |plan| plan.workload["obstinate"] > 0, &["command-unknown"]),
+        ("flushes", |plan| plan.workload[&"flush-percent".into()] > 0, &["effect.flushed-key"]),
+        ("legacy stores", |plan| plan.workload[&"legacy".into()] > 0, &["effect.migrated-key"]),
+        (
+            "refusals in old logs",
+            |plan| plan.workload[&"old-builds-millis".into()] > 0,
+            &["effect.logged-too-new"],
+        ),
+        (
+            "sessions after a refusal",
+            |plan| plan.workload[&"obstinate".into()] > 0,
+            &["effect.resumed-session"],
+        ),
+        ("unknown commands", |plan| plan.workload[&"obstinate".into()] > 0, &["command-unknown"]),
     ];
     let mut world = World::new();
     for corner @ (name, allows, _) in &corners {

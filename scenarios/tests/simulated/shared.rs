@@ -3,26 +3,25 @@
 use seedfast_core::paxos::timer::Timer;
 use seedfast_scenarios::library::EVERYTHING;
 use seedfast_scenarios::oracles::leases::ExclusiveLeases;
-use seedfast_sim::__private::{RunFault, RunPlan, fired_strikes, list_fired_strikes};
+use seedfast_sim::__private::{fired_strikes, list_fired_strikes};
 use seedfast_sim::trace::{Actor, Event, EventKind, Memory, TraceReader, TurnCause};
-use seedfast_sim::{Fault, Scenario, World};
+use seedfast_sim::{Fault, Plan, Scenario, World};
 use std::collections::{BTreeMap, BTreeSet};
 
-fn shared_plans() -> impl Iterator<Item = (u64, RunPlan)> {
-    (2..2_100).step_by(7).map(|seed| (seed, EVERYTHING.plan_typed(seed)))
+fn shared_plans() -> impl Iterator<Item = (u64, Plan)> {
+    (2..2_100).step_by(7).map(|seed| (seed, EVERYTHING.plan(seed)))
 }
 
 /// Runs the first seeds of a kind, and returns their traces.
 pub(crate) fn traces(scenario: &dyn Scenario, kind: &str) -> Vec<Vec<u8>> {
-    let seeds =
-        (2..).step_by(7).filter(|seed| scenario.plan_typed(*seed).seed_kind().as_deref() == Some(kind));
-    seeds.take(2).map(|seed| trace(scenario, &scenario.plan_typed(seed), seed)).collect()
+    let seeds = (2..).step_by(7).filter(|seed| scenario.plan(*seed).seed_kind().as_deref() == Some(kind));
+    seeds.take(2).map(|seed| trace(scenario, &scenario.plan(seed), seed)).collect()
 }
 
-fn trace(scenario: &dyn Scenario, plan: &RunPlan, seed: u64) -> Vec<u8> {
-    let mut scene = scenario.scene_typed(plan, seed).expect("the plan is valid");
+fn trace(scenario: &dyn Scenario, plan: &Plan, seed: u64) -> Vec<u8> {
+    let mut scene = scenario.scene(plan, seed).expect("the plan is valid");
     let mut trace = Memory::default();
-    let outcome = World::new().run(seed, &plan.released().schedule, &mut *scene, &mut trace);
+    let outcome = World::new().run(seed, &plan.schedule, &mut *scene, &mut trace);
     assert_eq!(outcome.broken, None, "{} {seed}", scenario.name());
     trace.0
 }
@@ -63,7 +62,7 @@ pub(crate) fn early_elections(trace: &[u8]) -> usize {
 
 #[test]
 fn one_seed_in_seven_names_its_kind() {
-    let named: Vec<u64> = (0..20).filter(|seed| EVERYTHING.plan_typed(*seed).seed_kind().is_some()).collect();
+    let named: Vec<u64> = (0..20).filter(|seed| EVERYTHING.plan(*seed).seed_kind().is_some()).collect();
     assert_eq!(named, [2, 9, 16]);
     let kinds: BTreeSet<String> = shared_plans().filter_map(|(_, plan)| plan.seed_kind()).collect();
     let all = seedfast_harness::__private::SEED_KINDS.iter().map(|kind| kind.name);
@@ -86,17 +85,17 @@ fn triggers_fire_and_timers_fire_early() {
 fn clocks_keep_within_the_bound_of_leases() {
     let mut leased = 0;
     for (seed, plan) in shared_plans() {
-        let bound = 1_000 * plan.released().workload["clock-drift"];
+        let bound = 1_000 * plan.workload[&"clock-drift".into()];
         if bound == 0 {
             continue;
         }
         leased += 1;
-        let schedule = plan.schedule();
+        let schedule = &plan.schedule;
         assert!(schedule.clocks.iter().all(|clock| clock.drift.unsigned_abs() < bound), "seed {seed}");
         for timed in &schedule.faults {
             let is_beyond = match timed.fault {
-                RunFault::Plain(Fault::Drift { drift, .. }) => drift.unsigned_abs() >= bound,
-                RunFault::Plain(Fault::Freeze { .. }) | RunFault::Deviation { .. } => true,
+                Fault::Drift { drift, .. } => drift.unsigned_abs() >= bound,
+                Fault::Freeze { .. } | Fault::Deviation { .. } => true,
                 _ => false,
             };
             assert!(!is_beyond, "seed {seed}: {timed:?}");
@@ -109,8 +108,8 @@ fn clocks_keep_within_the_bound_of_leases() {
 #[test]
 fn clients_retry_within_the_deadlines_of_the_disks_that_a_run_has() {
     let seed = 137_486_045_134_370;
-    let plan = EVERYTHING.plan_typed(seed);
-    assert_eq!(plan.released().workload["attempt-millis"], 300);
+    let plan = EVERYTHING.plan(seed);
+    assert_eq!(plan.workload[&"attempt-millis".into()], 300);
     trace(&EVERYTHING, &plan, seed);
 }
 
@@ -118,14 +117,14 @@ fn clients_retry_within_the_deadlines_of_the_disks_that_a_run_has() {
 #[test]
 fn the_judge_of_leases_sees_a_stale_clock_in_a_listed_strike() {
     let is_stale = |fault: &Fault| matches!(fault, Fault::Pause { sampled: true, .. });
-    let mut triggered = shared_plans()
-        .filter(|(_, plan)| plan.schedule().has_triggers() && plan.schedule().has_fault(&is_stale));
+    let mut triggered =
+        shared_plans().filter(|(_, plan)| plan.schedule.has_triggers() && plan.schedule.has_fault(&is_stale));
     let listed = triggered.find_map(|(seed, mut plan)| {
         let trace = trace(&EVERYTHING, &plan, seed);
-        list_fired_strikes(plan.schedule_mut(), &mut events(&trace));
-        let is_plain = plan.schedule().faults.iter().filter_map(|timed| timed.fault.plain()).any(is_stale);
-        (plan.schedule().has_fault(&is_stale) && !is_plain).then_some(plan)
+        list_fired_strikes(&mut plan.schedule, &mut events(&trace));
+        let is_plain = plan.schedule.faults.iter().map(|timed| &timed.fault).any(is_stale);
+        (plan.schedule.has_fault(&is_stale) && !is_plain).then_some(plan)
     });
     let listed = listed.expect("a trigger pauses a node");
-    assert!(ExclusiveLeases::of(&listed.released().schedule).is_none());
+    assert!(ExclusiveLeases::of(&listed.schedule).is_none());
 }

@@ -73,8 +73,6 @@ pub struct Medium {
     flushed: Vec<u32>,
     /// Units that a failed sync discarded: visible, but neither durable nor in flight.
     discarded: Vec<u32>,
-    /// How often the durable value of a unit has changed.
-    pub(crate) settled: u64,
 }
 
 impl Medium {
@@ -97,7 +95,6 @@ impl Medium {
             newest: None,
             flushed: Vec::new(),
             discarded: Vec::new(),
-            settled: 0,
         }
     }
 
@@ -138,7 +135,6 @@ impl Medium {
         self.discarded.clone_from(&other.discarded);
         self.counter = other.counter;
         self.newest = other.newest;
-        self.settled = other.settled;
     }
 
     fn forget(&mut self) {
@@ -370,7 +366,6 @@ impl Medium {
         self.durable_hash ^= hash(at as u64, &self.durable[at..at + width]) ^ unit.versions[last].hash;
         self.durable[at..at + width].copy_from_slice(&self.arena[bytes..bytes + width]);
         unit.versions.drain(..=last);
-        self.settled += 1;
     }
 
     /// Removes units without versions from the list.

@@ -2,8 +2,8 @@
 //!
 //! No match in this file has a wildcard, so a new fault does not compile until it is described.
 
+use super::ProgramFault;
 use super::fields::EffectField;
-use super::{ProgramFault, RunFault};
 use crate::deviation::Deviation;
 use crate::scene::Violation;
 use crate::schedule::{Cut, Fault, Impairment, Loss, Nanos};
@@ -159,7 +159,7 @@ macro_rules! effect_kinds {
 
 effect_kinds! {
     Faults, Split, Ring, Quiet, Wipe, Action, Kill, File, Reset, SlowThreads, Hold, Stall, Late, Directed, Triggers,
-    Mixed, Operator, Upgrade, Byzantine, Lie
+    Operator, Upgrade, Byzantine, Lie
 }
 
 impl StrikeEffect {
@@ -182,8 +182,7 @@ impl StrikeEffect {
             Self::Late { messages, delay, lasts } => {
                 vec![Delay("delay", delay), Messages(messages), Lasts(lasts)]
             }
-            Self::Faults(faults) => faults.iter_mut().map(EffectField::Plain).collect(),
-            Self::Mixed(parts) => parts.iter_mut().map(EffectField::Part).collect(),
+            Self::Faults(faults) => faults.iter_mut().map(EffectField::Part).collect(),
             Self::Directed(step) => vec![EffectField::Directed(step)],
             Self::Triggers(rule) => vec![EffectField::Rule(rule)],
             Self::Operator(step) => vec![EffectField::Step(step)],
@@ -243,7 +242,6 @@ impl FaultDescription {
     pub fn of_effect(effect: &StrikeEffect) -> Self {
         match *effect {
             StrikeEffect::Faults(_)
-            | StrikeEffect::Mixed(_)
             | StrikeEffect::Split { .. }
             | StrikeEffect::Ring { .. }
             | StrikeEffect::Hold { .. }
@@ -319,16 +317,15 @@ impl FaultDescription {
     }
 
     /// Describes an entry of a schedule.
-    pub fn of(fault: &RunFault) -> Self {
+    pub fn of(fault: &Fault) -> Self {
         let description = Self::of_variant(fault);
         if fault.target().is_some() { description } else { description.record(FaultRecord::OfCluster) }
     }
 
-    fn of_variant(fault: &RunFault) -> Self {
-        match fault {
-            RunFault::Plain(fault) => Self::of_plain(fault),
-            RunFault::Strike(strike) => Self::of_effect(&strike.effect),
-            RunFault::Deviation { deviation, .. } => match deviation {
+    fn of_variant(fault: &Fault) -> Self {
+        match *fault {
+            Fault::Strike(ref strike) => Self::of_effect(&strike.effect),
+            Fault::Deviation { deviation, .. } => match deviation {
                 Deviation::Crash { .. } => Self::outage(NodeOutage::Crashing)
                     .awaiting(AwaitedEvent::Down)
                     .onset(FaultOnset::BeforeStart),
@@ -336,7 +333,7 @@ impl FaultDescription {
                     Self::IN_SERVICE
                 }
             },
-            RunFault::Program(_, fault) => match fault {
+            Fault::Program { ref fault, .. } => match fault {
                 ProgramFault::CrashInWrite(crash) => Self::IN_SERVICE.awaiting(match crash.loss {
                     Loss::Process => AwaitedEvent::Kill,
                     Loss::Power => AwaitedEvent::PowerLossInCall,
@@ -349,11 +346,6 @@ impl FaultDescription {
                 | ProgramFault::Request(_)
                 | ProgramFault::Preemption { .. } => Self::IN_SERVICE,
             },
-        }
-    }
-
-    fn of_plain(fault: &Fault) -> Self {
-        match *fault {
             Fault::Crash { cut: Cut::Now, .. } => Self::outage(NodeOutage::Down).awaiting(AwaitedEvent::Down),
             Fault::Crash { .. } => Self::outage(NodeOutage::Crashing).awaiting(AwaitedEvent::Down),
             Fault::FailSync { .. } | Fault::FailWrite { .. } => {

@@ -1,9 +1,9 @@
 //! The kinds of fields by which an effect describes itself, and what follows from them: its endpoints, sizes and times.
 
-use super::{ProgramFault, RunFault, RunSchedule, TimedFault};
+use super::ProgramFault;
 use crate::deviation::Deviation;
 use crate::requests::{RequestDeviation, RequestFault};
-use crate::schedule::{Disk, Fault, Nanos, Network, Ppm};
+use crate::schedule::{Disk, Fault, Nanos, Network, Ppm, Schedule, Timed};
 use crate::strike::StrikeEffect;
 use crate::strike::directed::DirectedStep;
 use crate::strike::operator::OperatorStep;
@@ -25,8 +25,7 @@ pub(crate) enum EffectField<'a> {
     Kinds(&'a [u8]),
     // The others have fields of their own.
     Messages(&'a mut LateSelection),
-    Plain(&'a mut Fault),
-    Part(&'a mut RunFault),
+    Part(&'a mut Fault),
     Directed(&'a mut DirectedStep),
     Rule(&'a mut TriggerRule),
     Step(&'a mut OperatorStep),
@@ -38,7 +37,7 @@ impl<'a> EffectField<'a> {
     pub(crate) fn duration(self) -> Option<&'a mut Nanos> {
         match self {
             Self::Lasts(lasts) => Some(lasts),
-            Self::Plain(fault) | Self::Part(RunFault::Plain(fault)) => {
+            Self::Part(fault) => {
                 if fault.lasts().is_some() {
                     fault.lasts_mut()
                 } else {
@@ -47,7 +46,7 @@ impl<'a> EffectField<'a> {
             }
             Self::Rule(rule) => Some(&mut rule.lasts),
             Self::Step(step) => step.delay.as_mut(),
-            Self::Endpoints(_) | Self::Messages(_) | Self::Part(_) | Self::Directed(_) => None,
+            Self::Endpoints(_) | Self::Messages(_) | Self::Directed(_) => None,
             Self::Delay(..) | Self::Probability(..) | Self::Count(_) | Self::Kinds(_) => None,
         }
     }
@@ -55,12 +54,11 @@ impl<'a> EffectField<'a> {
     pub(crate) fn each_endpoint(self, visit: &mut dyn FnMut(&mut u8)) {
         match self {
             Self::Endpoints(endpoints) => endpoints.iter_mut().for_each(visit),
-            Self::Plain(fault) => fault.each_endpoint(visit),
             Self::Part(part) => part.each_endpoint(visit),
             Self::Directed(step) => step.each_endpoint(visit),
             Self::Rule(rule) => {
                 rule.steps.iter_mut().flat_map(|step| &mut step.nodes).for_each(&mut *visit);
-                rule.limits.iter_mut().for_each(|limit| limit.each_plain_endpoint(visit));
+                rule.limits.iter_mut().for_each(|limit| limit.each_endpoint(&mut *visit));
             }
             Self::Step(step) => step.nodes.iter_mut().for_each(visit),
             Self::Lasts(_) | Self::Delay(..) | Self::Probability(..) | Self::Count(_) => {}
@@ -71,13 +69,12 @@ impl<'a> EffectField<'a> {
     fn each_time(self, visit: TimeVisitor<'_>) {
         match self {
             Self::Lasts(time) | Self::Delay(_, time) => visit(time),
-            Self::Plain(fault) => times_of_plain(fault, visit),
             Self::Part(part) => part.each_time(visit),
             Self::Rule(rule) => {
                 visit(&mut rule.lasts);
                 rule.timeout.iter_mut().for_each(&mut *visit);
                 rule.steps.iter_mut().flat_map(|step| &mut step.delay).for_each(&mut *visit);
-                rule.limits.iter_mut().for_each(|limit| times_of_plain(limit, visit));
+                rule.limits.iter_mut().for_each(|limit| limit.each_time(visit));
             }
             Self::Step(step) => step.delay.iter_mut().for_each(visit),
             Self::Endpoints(_)
@@ -103,11 +100,16 @@ pub fn each_size(effect: &mut StrikeEffect, visit: &mut dyn FnMut(&mut u64)) {
     }
 }
 
-impl RunFault {
+impl Fault {
     /// Calls `visit` for each number that a bundle writes as a time. A negative one is in two's complement.
     pub fn each_time(&mut self, visit: TimeVisitor<'_>) {
+        self.lasts_mut().into_iter().for_each(&mut *visit);
+        self.restart_after_mut().into_iter().for_each(&mut *visit);
         match self {
-            Self::Plain(fault) => times_of_plain(fault, visit),
+            Self::Slow { turn: time, .. } | Self::Flap { period: time, .. } => visit(time),
+            Self::Step { by, .. } => signed_time(by, visit),
+            Self::Degrade { network, .. } => times_of_network(network, visit),
+            Self::DiskDegrade { disk, .. } => times_of_disk(disk, visit),
             Self::Strike(strike) => {
                 if let Some(moment) = &mut strike.moment {
                     visit(&mut moment.delay);
@@ -121,26 +123,48 @@ impl RunFault {
                 Deviation::Crash { downtime, .. } => visit(downtime),
                 Deviation::Timer { .. } => {}
             },
-            Self::Program(_, ProgramFault::Preemption { switch, .. }) => visit(&mut switch.hold),
-            Self::Program(
-                _,
-                ProgramFault::Request(RequestDeviation { fault: RequestFault::HeldReply(hold), .. }),
-            ) => visit(hold),
-            Self::Program(..) => {}
+            Self::Program { fault: ProgramFault::Preemption { switch, .. }, .. } => visit(&mut switch.hold),
+            Self::Program {
+                fault: ProgramFault::Request(RequestDeviation { fault: RequestFault::HeldReply(hold), .. }),
+                ..
+            } => visit(hold),
+            // Stored bundles have the latency of an impairment as a bare number.
+            Self::Impair { .. } => {}
+            Self::Program { .. }
+            | Self::Crash { .. }
+            | Self::Restart { .. }
+            | Self::Pause { .. }
+            | Self::Partition { .. }
+            | Self::Isolate { .. }
+            | Self::Sever { .. }
+            | Self::Clog { .. }
+            | Self::Starve { .. }
+            | Self::Drift { .. }
+            | Self::Freeze { .. }
+            | Self::FailSync { .. }
+            | Self::FailWrite { .. }
+            | Self::LoseWrite { .. }
+            | Self::Misdirect { .. }
+            | Self::DiskFull { .. }
+            | Self::Unreadable { .. }
+            | Self::Rot { .. }
+            | Self::LoseDevices { .. }
+            | Self::Control { .. }
+            | Self::Heal => {}
         }
     }
 }
 
-impl TimedFault {
-    /// Calls `visit` for its time, and for [those of its fault](RunFault::each_time).
+impl Timed {
+    /// Calls `visit` for its time, and for [those of its fault](Fault::each_time).
     pub fn each_time(&mut self, visit: TimeVisitor<'_>) {
         visit(&mut self.at);
         self.fault.each_time(visit);
     }
 }
 
-impl RunSchedule {
-    /// Calls `visit` for the [times](RunFault::each_time) of its world and of its faults.
+impl Schedule {
+    /// Calls `visit` for the [times](Fault::each_time) of its world and of its faults.
     pub fn each_time(&mut self, visit: TimeVisitor<'_>) {
         let of_world =
             [&mut self.end, &mut self.rdma.timeout, &mut self.rdma.flush_max, &mut self.turns.burst_max];
@@ -152,20 +176,6 @@ impl RunSchedule {
             signed_time(&mut clock.wall_offset, visit);
         }
         self.faults.iter_mut().for_each(|timed| timed.each_time(visit));
-    }
-}
-
-/// The latency of an impairment is left out, because bundles were released with it as a bare number.
-fn times_of_plain(fault: &mut Fault, visit: TimeVisitor<'_>) {
-    fault.lasts_mut().into_iter().for_each(&mut *visit);
-    fault.restart_after_mut().into_iter().for_each(&mut *visit);
-    match fault {
-        Fault::Slow { turn: time, .. } | Fault::Flap { period: time, .. } => visit(time),
-        Fault::Step { by, .. } => signed_time(by, visit),
-        Fault::Degrade { network, .. } => times_of_network(network, visit),
-        Fault::DiskDegrade { disk, .. } => times_of_disk(disk, visit),
-        // The others have no further time, and `Fault` cannot grow.
-        _ => {}
     }
 }
 

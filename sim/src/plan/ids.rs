@@ -1,6 +1,6 @@
 //! Plans whose nodes have sparse ids. The world still numbers its machines from 0, and starts none with a vacant id.
 
-use super::{PlanKey, RunPlan};
+use super::{Plan, PlanKey};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 
@@ -14,7 +14,7 @@ fn spread<T: Copy + Default>(items: &[T], ids: &[u8]) -> Vec<T> {
     spread
 }
 
-impl RunPlan {
+impl Plan {
     /// Returns the ids that belong to neither a founder nor a spare.
     pub fn vacant_ids(&self) -> PeerSet {
         let is_spare = |id: &NodeId| self.has(&PlanKey::Spare(id.0));
@@ -50,7 +50,7 @@ impl RunPlan {
     /// Removes the numbers of a node, and moves those of the later nodes down by one.
     pub fn remove_numbers_of(&mut self, gone: u8) {
         let renamed = |node: u8| (node != gone).then(|| node - u8::from(node > gone));
-        let numbers = std::mem::take(&mut self.numbers).into_iter().filter_map(|(key, value)| match key {
+        let numbers = std::mem::take(&mut self.workload).into_iter().filter_map(|(key, value)| match key {
             PlanKey::Spare(node) => Some((PlanKey::Spare(renamed(node)?), value)),
             PlanKey::DeviceFactor(node) => Some((PlanKey::DeviceFactor(renamed(node)?), value)),
             PlanKey::NewAtStart => {

@@ -1,9 +1,8 @@
 //! The faults that only programs have, and that their kernels execute.
 
-use super::{RunFault, TimedFault};
 use crate::deviation::CrashSeverity;
 use crate::requests::RequestDeviation;
-use crate::schedule::{Loss, Nanos, Target};
+use crate::schedule::{Fault, Loss, Nanos, Target, Timed};
 use serde::{Deserialize, Serialize};
 
 /// The names of the signals of Linux without `SIG`, from number 1 on.
@@ -60,8 +59,8 @@ pub enum ProgramFault {
 
 impl ProgramFault {
     /// Returns its entry of a schedule.
-    pub fn timed(self, at: Nanos, node: u8) -> TimedFault {
-        TimedFault { at, fault: RunFault::Program(Target::Node(node), self) }
+    pub fn timed(self, at: Nanos, node: u8) -> Timed {
+        Timed { at, fault: Fault::Program { target: Target::Node(node), fault: self } }
     }
 
     /// Checks the values that a file has given it.

@@ -1,10 +1,9 @@
 //! The numbers by which traces and draws refer to the faults of a schedule.
 //!
-//! They are the positions in the released `Schedule`, which lists the limits of triggers among the faults. Stored hashes
-//! depend on them, so each limit still takes a number.
+//! They are the positions in a schedule that [lists the limits](Schedule::list_limits) of triggers among the faults. The
+//! hashes of stored traces depend on them.
 
-use super::RunSchedule;
-use crate::schedule::{Fault, Nanos};
+use crate::schedule::{Fault, Nanos, Schedule};
 use crate::sorting::SharedSort;
 use crate::strike::triggers::TriggerRule;
 
@@ -17,9 +16,9 @@ pub(crate) enum FaultSlot<'a> {
     Limit(Nanos, &'a Fault),
 }
 
-impl RunSchedule {
+impl Schedule {
     /// Returns the rules whose limits take numbers, each after its index and its end. Of several rules that end together,
-    /// a released schedule can list the limits of only one.
+    /// only the limits of the first can be listed.
     pub(crate) fn rules_with_slots(&self) -> Vec<(usize, Nanos, &TriggerRule)> {
         let mut rules = Vec::new();
         for (index, timed) in self.faults.iter().enumerate() {

@@ -3,7 +3,7 @@
 //! `kind` names a variant of [`Fault`], [`StrikeEffect`], [`Deviation`] or [`ProgramFault`], and the other fields are
 //! those of the variant. All of it follows from their derives, so a new variant needs no code here.
 
-use super::{ProgramFault, RunFault};
+use super::ProgramFault;
 use crate::deviation::Deviation;
 use crate::schedule::{Fault, Target};
 use crate::strike::{PlannedStrike, StrikeEffect};
@@ -18,22 +18,23 @@ type FaultFields = Map<String, Value>;
 /// The fields of a strike beside those of its effect.
 const STRIKE_FIELDS: [&str; 6] = ["rule", "node", "role", "moment", "is_last", "delays_heal"];
 
-impl Serialize for RunFault {
+impl Serialize for Fault {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let mut table = match self {
-            Self::Plain(fault) => return fault.serialize(to),
             Self::Strike(strike) => table_of_strike(strike),
             Self::Deviation { deviation, traced_as } => {
                 flattened(json!(deviation), json!({ "traced_as": traced_as }))
             }
-            Self::Program(target, fault) => flattened(json!(fault), json!({ "target": target })),
+            Self::Program { target, fault } => flattened(json!(fault), json!({ "target": target })),
+            // This is the inherent function that the derive has generated.
+            plain => return Fault::serialize(plain, to),
         };
         table.retain(|_, value| !value.is_null());
         table.serialize(to)
     }
 }
 
-impl<'de> Deserialize<'de> for RunFault {
+impl<'de> Deserialize<'de> for Fault {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         fault_of(Map::deserialize(from)?).map_err(Error::custom)
     }
@@ -73,7 +74,7 @@ fn table_of_strike(strike: &PlannedStrike) -> FaultFields {
     if strike.effect.is_group() {
         effect = json!({ "faults": { "faults": strike.effect.parts() } });
     } else if let StrikeEffect::Triggers(rule) = &strike.effect {
-        // The derive has the released names, in which `limits` is a count.
+        // The derive has the names of the trace, in which `limits` is a count.
         let fields = &mut effect["triggers"];
         fields["own_limits"].take();
         fields["limits"] = json!(rule.limits);
@@ -86,7 +87,7 @@ fn strike_of(kind: &str, mut table: FaultFields) -> serde_json::Result<PlannedSt
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Group {
-        faults: Vec<RunFault>,
+        faults: Vec<Fault>,
     }
     let mut own: Value = STRIKE_FIELDS.iter().filter_map(|field| table.remove_entry(*field)).collect();
     if kind == "triggers" && table.get("limits").is_some_and(Value::is_array) {
@@ -97,13 +98,13 @@ fn strike_of(kind: &str, mut table: FaultFields) -> serde_json::Result<PlannedSt
         }
     }
     own["effect"] = json!(match kind {
-        "faults" => StrikeEffect::group(from_value::<Group>(table.into())?.faults),
+        "faults" => StrikeEffect::Faults(from_value::<Group>(table.into())?.faults),
         _ => variant(kind, table)?,
     });
     from_value(own)
 }
 
-fn fault_of(mut table: FaultFields) -> serde_json::Result<RunFault> {
+fn fault_of(mut table: FaultFields) -> serde_json::Result<Fault> {
     let kind: String = from_value(table.remove("kind").ok_or_else(|| Error::missing_field("kind"))?)?;
     let kinds =
         [plain_kinds(), kinds_of::<StrikeEffect>(), kinds_of::<Deviation>(), kinds_of::<ProgramFault>()];
@@ -111,14 +112,14 @@ fn fault_of(mut table: FaultFields) -> serde_json::Result<RunFault> {
         kinds.map(|kinds| kinds.contains(&kind.as_str()));
     if is_plain {
         table.insert("kind".into(), kind.into());
-        from_value(table.into()).map(RunFault::Plain)
+        Fault::deserialize(Value::from(table))
     } else if is_strike {
-        strike_of(&kind, table).map(RunFault::Strike)
+        strike_of(&kind, table).map(Fault::Strike)
     } else if is_deviation {
         // The others have a field for their node.
         let traced_as = if kind == "one-message" { table.remove("traced_as") } else { None };
         let traced_as = from_value(traced_as.unwrap_or_default())?;
-        Ok(RunFault::Deviation { deviation: variant(&kind, table)?, traced_as })
+        Ok(Fault::Deviation { deviation: variant(&kind, table)?, traced_as })
     } else if is_of_program {
         let target = from_value(table.remove("target").ok_or_else(|| Error::missing_field("target"))?)?;
         let mut fault: ProgramFault = variant(&kind, table)?;
@@ -126,10 +127,9 @@ fn fault_of(mut table: FaultFields) -> serde_json::Result<RunFault> {
         if let (ProgramFault::Preemption { switch, .. }, Target::Node(node)) = (&mut fault, target) {
             switch.trigger.node = node;
         }
-        Ok(RunFault::Program(target, fault))
+        Ok(Fault::Program { target, fault })
     } else {
-        // A mixed group is written as `faults` too.
-        let known: Vec<&str> = kinds.concat().into_iter().filter(|kind| *kind != "mixed").collect();
+        let known = kinds.concat();
         Err(Error::custom(format!("unknown variant `{kind}`, expected one of `{}`", known.join("`, `"))))
     }
 }

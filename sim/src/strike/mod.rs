@@ -1,6 +1,6 @@
-//! Strikes: the entries of a schedule that [`Fault`] cannot express, such as a fault of whichever node leads.
+//! Strikes: the faults whose node or moment is chosen during the run, or that consist of several others.
 //!
-//! [`PlannedStrike::fault`] returns the entry that stands for one in a [`Schedule`](crate::Schedule).
+//! A [`Schedule`](crate::Schedule) holds one as a [`Fault::Strike`].
 
 mod action;
 pub(crate) mod directed;
@@ -12,7 +12,6 @@ pub(crate) mod triggers;
 
 pub use action::OperatorAction;
 
-use crate::plan::RunFault;
 use crate::plan::fields::EffectField;
 use crate::schedule::{Fault, Nanos};
 use directed::DirectedStep;
@@ -169,9 +168,6 @@ pub enum StrikeEffect {
     /// Further strikes are drawn during the run.
     #[doc(hidden)]
     Triggers(Box<TriggerRule>),
-    /// Like [`Faults`](Self::Faults), for a group that includes a deviation or a fault of a program.
-    #[doc(hidden)]
-    Mixed(Vec<RunFault>),
     /// The operator of a protocol acts.
     #[doc(hidden)]
     Operator(OperatorStep),
@@ -219,26 +215,17 @@ pub enum FileFault {
 }
 
 impl StrikeEffect {
-    /// Creates the effect in which these faults are injected together.
-    #[doc(hidden)]
-    pub fn group(parts: Vec<RunFault>) -> Self {
-        let plain: Option<Vec<Fault>> = parts.iter().map(|part| part.plain().cloned()).collect();
-        plain.map_or(Self::Mixed(parts), Self::Faults)
-    }
-
-    /// Whether it is only a [group](Self::group) of faults.
+    /// Whether it is only a [group](Self::Faults) of faults.
     #[doc(hidden)]
     pub fn is_group(&self) -> bool {
-        matches!(self, Self::Faults(_) | Self::Mixed(_))
+        matches!(self, Self::Faults(_))
     }
 
     /// Returns the faults by which the world executes it.
-    #[doc(hidden)]
-    pub fn parts(&self) -> Vec<RunFault> {
+    pub fn parts(&self) -> Vec<Fault> {
         match self {
-            Self::Faults(faults) => faults.iter().cloned().map(RunFault::Plain).collect(),
-            Self::Mixed(parts) => parts.clone(),
-            _ => self.link_faults().into_iter().map(RunFault::Plain).collect(),
+            Self::Faults(faults) => faults.clone(),
+            _ => self.link_faults(),
         }
     }
 
@@ -249,7 +236,6 @@ impl StrikeEffect {
             Self::Hold { sides, lasts } => links::hold(sides, *lasts),
             Self::Ring { order, lasts } => links::ring(order, *lasts),
             Self::Faults(_)
-            | Self::Mixed(_)
             | Self::Quiet { .. }
             | Self::Wipe { .. }
             | Self::Action { .. }

@@ -2,8 +2,7 @@
 
 use super::triggers::JITTER;
 use super::{FileFault, OperatorAction, PlannedStrike, ResetPoint, StrikeEffect};
-use crate::plan::RunFault;
-use crate::schedule::Nanos;
+use crate::schedule::{Fault, Nanos};
 use seedfast_boundary::Duration;
 
 /// Marks a strike in a trace that has waited for its event in vain.
@@ -15,14 +14,14 @@ pub(crate) fn exact_time(nanos: Nanos) -> String {
 
 /// Describes a strike as a trace does.
 pub(crate) fn traced_sentence(strike: &PlannedStrike) -> String {
-    strike_sentence(strike, &[], &RunFault::to_string, exact_time)
+    strike_sentence(strike, &[], &Fault::to_string, exact_time)
 }
 
 /// Describes a strike with the names of the nodes. `describe` formats the faults that it contains, and `time` its durations.
 pub fn strike_sentence(
     strike: &PlannedStrike,
     names: &[String],
-    describe: &dyn Fn(&RunFault) -> String,
+    describe: &dyn Fn(&Fault) -> String,
     time: fn(Nanos) -> String,
 ) -> String {
     let name = |node: &u8| names.get(usize::from(*node)).cloned().unwrap_or_else(|| format!("n{node}"));
@@ -35,7 +34,7 @@ pub fn strike_sentence(
     let host = name(&strike.node);
     let lasts = time(strike.lasts().unwrap_or_default());
     let what = match &strike.effect {
-        StrikeEffect::Faults(_) | StrikeEffect::Mixed(_) => {
+        StrikeEffect::Faults(_) => {
             strike.effect.parts().iter().map(describe).collect::<Vec<_>>().join(", and ")
         }
         StrikeEffect::Split { sides: [near, far], .. } => {

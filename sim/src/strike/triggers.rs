@@ -2,8 +2,7 @@
 
 use super::PlannedStrike;
 use super::operator::OperatorStep;
-use crate::plan::{RunSchedule, TimedFault};
-use crate::schedule::{Fault, Nanos, Ppm};
+use crate::schedule::{Fault, Nanos, Ppm, Schedule, Timed};
 use crate::sorting::SharedSort;
 use crate::trace::codec::commands::fired_strike;
 use crate::trace::{Event, EventKind};
@@ -34,6 +33,9 @@ pub struct TriggerRule {
     /// The numbers that the limits take in a trace, if an edit has left them out of the order of time.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub limit_numbers: Vec<usize>,
+    /// Whether its limits are [listed among the faults](Schedule::list_limits), instead of in `limits`.
+    #[serde(skip)]
+    pub has_listed_limits: bool,
     /// The timeout as a multiple of the longest timer, if that is short enough to be a tick.
     pub ticks: u8,
     /// The timeout, if the plan has chosen it. Otherwise the rule learns it from the timers of the run.
@@ -140,7 +142,7 @@ pub struct LateSelection {
 
 /// Returns the strikes that triggers have fired in a run, after their numbers in its trace. Each has the time of its event
 /// and the duration that it really had.
-pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, TimedFault)> {
+pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, Timed)> {
     let mut fired: Vec<(u32, Nanos, PlannedStrike)> = Vec::new();
     for event in events {
         let now = event.at.as_nanos();
@@ -158,9 +160,9 @@ pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, T
     }
     let entry = |(number, began, strike): (u32, Nanos, PlannedStrike)| {
         let timed = match (&strike.moment, &strike.effect.parts()[..]) {
-            (Some(moment), _) => TimedFault { at: began - moment.delay - REACTION, fault: strike.into() },
-            (None, [only]) => TimedFault { at: began, fault: only.clone() },
-            (None, _) => TimedFault { at: began, fault: strike.into() },
+            (Some(moment), _) => Timed { at: began - moment.delay - REACTION, fault: strike.into() },
+            (None, [only]) => Timed { at: began, fault: only.clone() },
+            (None, _) => Timed { at: began, fault: strike.into() },
         };
         (number, timed)
     };
@@ -168,7 +170,7 @@ pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, T
 }
 
 /// Replaces the triggers of a schedule by the strikes that they have fired in its run. The run stays the same.
-pub fn list_fired_strikes(schedule: &mut RunSchedule, events: &mut dyn Iterator<Item = Event<'_>>) {
+pub fn list_fired_strikes(schedule: &mut Schedule, events: &mut dyn Iterator<Item = Event<'_>>) {
     schedule.remove_triggers();
     schedule.faults.extend(fired_strikes(events).into_iter().map(|(_, timed)| timed));
     schedule.faults.shared_sort_by_key(|timed| timed.at);

@@ -16,8 +16,6 @@ pub struct TraceReader<'a> {
     seed: u64,
     nodes: u8,
     clients: u8,
-    /// The time at which the run was to end.
-    pub(crate) end: u64,
     /// Time, node and incarnation of the last turn, which the following outputs belong to.
     turn: (Instant, Actor, u32),
 }
@@ -32,9 +30,9 @@ impl<'a> TraceReader<'a> {
         if fields.bytes(8)? != MAGIC {
             return Err(Malformed);
         }
-        let (seed, nodes, clients, end) = (fields.u64()?, fields.u8()?, fields.u8()?, fields.u64()?);
+        let (seed, nodes, clients, _end) = (fields.u64()?, fields.u8()?, fields.u8()?, fields.u64()?);
         let turn = (Instant::ZERO, Actor::World, 0);
-        Ok(TraceReader { fields, index: 0, failed: false, seed, nodes, clients, end, turn })
+        Ok(TraceReader { fields, index: 0, failed: false, seed, nodes, clients, turn })
     }
 
     /// The seed of the run.

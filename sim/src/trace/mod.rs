@@ -97,7 +97,6 @@ mod event;
 mod show;
 mod sink;
 
-pub use crate::compat::names::trace::*;
 pub use decode::TraceReader;
 pub use event::{
     Actor, Event, EventKind, ImageWrite, Placement, RemoteAction, SendOutcome, TracedStep, TurnCause,

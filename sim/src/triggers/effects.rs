@@ -3,7 +3,7 @@
 use super::ArmedRule;
 use crate::deviation::Deviation;
 use crate::draw::KeyedDraws;
-use crate::plan::{AimedCrash, ProgramFault, RunFault};
+use crate::plan::{AimedCrash, ProgramFault};
 use crate::schedule::{Disk, Fault, Nanos, Network, Target};
 use crate::strike::triggers::{JITTER, LateSelection, REACTION, RelativeTime, TriggerAction};
 use crate::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
@@ -217,10 +217,10 @@ impl ArmedRule {
                 };
                 let changes = draws.between(3, 0, MAX_CHANGES) as u8;
                 let crash = AimedCrash { loss, changes, is_for_next_start: false };
-                return Some(StrikeEffect::group(vec![RunFault::Program(
+                return Some(StrikeEffect::Faults(vec![Fault::Program {
                     target,
-                    ProgramFault::CrashInWrite(crash),
-                )]));
+                    fault: ProgramFault::CrashInWrite(crash),
+                }]));
             }
             TriggerAction::CrashAll => {
                 self.nodes().filter_map(|node| self.limited(TriggerAction::Crash, node, downtime)).collect()
@@ -233,8 +233,8 @@ impl ArmedRule {
                 };
                 let delays =
                     some_peers.map(|to| Deviation::Message { from: node, to, skip: 0, delay }.into());
-                let parts: Vec<RunFault> = delays.chain(crash.map(RunFault::Plain)).collect();
-                return (!parts.is_empty()).then(|| StrikeEffect::group(parts));
+                let parts: Vec<Fault> = delays.chain(crash).collect();
+                return (!parts.is_empty()).then(|| StrikeEffect::Faults(parts));
             }
             TriggerAction::Isolate | TriggerAction::Pause => vec![self.limited(action, node, outage)?],
             TriggerAction::Hold => {

@@ -33,7 +33,7 @@ impl World {
         }
         // A command that an action starts may ask for a quiet stretch.
         self.faults.polls_scene |= matches!(strike.effect, StrikeEffect::Action { .. });
-        match scene.aim(self.cx.instant(), number, &strike.with_encoded_parts()) {
+        match scene.aim(self.cx.instant(), number, strike) {
             Some(node) => self.execute_strike(number, node, scene),
             None => self.faults.polls_scene = true,
         }
@@ -65,8 +65,6 @@ impl World {
         let is_outage = fired.as_ref().is_some_and(|fired| fired.is_outage);
         let Some(strike) = self.faults.get(number).strike() else { return };
         let strike = strike.clone().aimed_at(node.0);
-        // The hooks of a scene were released with frozen faults.
-        let released = strike.with_encoded_parts();
         let description = FaultDescription::of_effect(&strike.effect);
         let is_fault = match description.category {
             FaultCategory::Disturbance | FaultCategory::Byzantine => true,
@@ -91,9 +89,9 @@ impl World {
             FaultRecord::OfCluster => self.cx.trace.fault(self.cx.now(), number, 255, &text),
             FaultRecord::Omitted => {}
         }
-        scene.struck(self.cx.instant(), &released);
+        scene.struck(self.cx.instant(), &strike);
         match &strike.effect {
-            StrikeEffect::Faults(_) | StrikeEffect::Mixed(_) => {
+            StrikeEffect::Faults(_) => {
                 strike.effect.parts().into_iter().for_each(|part| self.execute_fault(number, part, scene));
             }
             StrikeEffect::Split { sides, lasts } => {
@@ -127,7 +125,7 @@ impl World {
                 self.storage.apply_faults(node.0.into(), &self.faults, scene, &mut self.cx);
                 if is_isolated {
                     let cut = Fault::Isolate { target: Target::Node(node.0), clients_too: false, lasts };
-                    self.execute_fault(number, cut.into(), scene);
+                    self.execute_fault(number, cut, scene);
                 }
             }
             &StrikeEffect::Late { messages, delay, lasts } => {

@@ -1,4 +1,4 @@
-//! The steps of a [boot](World::boot) whose length is found while it runs.
+//! The steps of a [boot](super::run::begin_boot) whose length is found while it runs.
 
 use super::World;
 use crate::scene::Scene;

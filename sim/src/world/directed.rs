@@ -9,9 +9,9 @@ use crate::context::QueuedEvent;
 use crate::deviation::CrashSeverity;
 use crate::host::hosted;
 use crate::panics::catch;
-use crate::plan::{RunFault, RunPlan, TimedFault};
+use crate::plan::Plan;
 use crate::scene::{ClientId, Scene};
-use crate::schedule::{Fault, Nanos};
+use crate::schedule::{Fault, Nanos, Timed};
 use crate::strike::StrikeEffect;
 use crate::strike::directed::{DirectedStep, from_hex};
 use crate::trace::Memory;
@@ -33,14 +33,14 @@ pub struct ArrivingMessage {
 pub struct LiveRun {
     world: World,
     scene: Box<dyn Scene>,
-    plan: RunPlan,
+    plan: Plan,
     trace: Memory,
 }
 
 /// What a [`LiveRun`] leaves.
 pub struct LiveRecord {
     /// The plan, which ends with the last instant of the run.
-    pub plan: RunPlan,
+    pub plan: Plan,
     /// The trace, which has a verdict only if the run has failed.
     pub trace: Vec<u8>,
     /// Whether the run has failed.
@@ -54,10 +54,10 @@ pub fn catch_script(script: impl FnOnce()) -> Result<(), String> {
 
 impl LiveRun {
     /// Runs the first instant of a plan without faults.
-    pub fn begin(seed: u64, mut plan: RunPlan, scene: Box<dyn Scene>) -> Self {
-        plan.schedule_mut().end = LONGEST;
+    pub fn begin(seed: u64, mut plan: Plan, scene: Box<dyn Scene>) -> Self {
+        plan.schedule.end = LONGEST;
         let mut run = LiveRun { world: World::new(), scene, plan: plan.clone(), trace: Memory::default() };
-        run.execute(|world, scene, _| world.prepare(seed, plan.schedule(), scene));
+        run.execute(|world, scene, _| world.reset(seed, &plan.schedule, scene));
         run.complete(0);
         run
     }
@@ -109,18 +109,18 @@ impl LiveRun {
     }
 
     /// Checks that the world can execute a fault.
-    pub fn check(&self, fault: &RunFault) -> Result<(), String> {
-        self.plan.schedule().check_fault(fault)
+    pub fn check(&self, fault: &Fault) -> Result<(), String> {
+        self.plan.schedule.check_fault(fault)
     }
 
     /// Injects a fault before the events of the next instant. Returns false if the scene does not tolerate it.
-    pub fn inject(&mut self, at: Nanos, fault: RunFault) -> bool {
+    pub fn inject(&mut self, at: Nanos, fault: Fault) -> bool {
         let is_step = matches!(fault.effect(), Some(StrikeEffect::Directed(_)));
         let records = self.world.cx.trace.records();
-        self.plan.schedule_mut().faults.push(TimedFault::new(at, fault.clone()));
+        self.plan.schedule.faults.push(Timed::new(at, fault.clone()));
         self.execute(|world, scene, trace| {
             world.cx.timeline.idle_until(at);
-            world.inject_now(fault, scene, trace);
+            world.inject(fault, scene, trace);
         });
         is_step || self.world.cx.trace.records() > records
     }
@@ -133,7 +133,7 @@ impl LiveRun {
     /// Abandons the run, without its final check.
     pub fn into_record(self) -> LiveRecord {
         let LiveRun { mut world, mut scene, mut plan, mut trace } = self;
-        plan.schedule_mut().end = world.cx.now().max(1);
+        plan.schedule.end = world.cx.now().max(1);
         let is_broken = world.has_ended();
         if is_broken {
             world.finish(&mut *scene, &mut trace);

@@ -2,14 +2,14 @@
 
 use crate::common::*;
 use seedfast_boundary::{Buffer, Input, NodeId, SessionId};
-use seedfast_sim::__private::{CommandReceiver, RunFault, command_mistake};
+use seedfast_sim::__private::{CommandReceiver, command_mistake, upgrade_faults};
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::*;
 
 #[test]
 fn one_message_is_lost_or_overtaken() {
     let received = |delay| {
-        let fault = Deviation::Message { from: 0, to: 1, skip: 1, delay }.fault();
+        let fault = Fault::from(Deviation::Message { from: 0, to: 1, skip: 1, delay });
         let (stage, _) = simulate(&with(calm(2), MS, fault), beacon);
         Vec::from_iter(stage.reports_of(1).iter().take(3).map(|(at, bytes)| (at / MS, bytes[0])))
     };
@@ -20,8 +20,7 @@ fn one_message_is_lost_or_overtaken() {
 #[test]
 fn one_message_arrives_again() {
     let duplicate = Deviation::Duplicate { from: 0, to: 1, skip: 1, delay: 15 * MS };
-    assert_eq!(Deviation::of(&duplicate.fault()), Some(duplicate));
-    let (stage, _) = simulate(&with(calm(2), MS, duplicate.fault()), beacon);
+    let (stage, _) = simulate(&with(calm(2), MS, duplicate.into()), beacon);
     let received = Vec::from_iter(stage.reports_of(1).iter().take(5).map(|(at, bytes)| (at / MS, bytes[0])));
     assert_eq!(received, [(1, 0), (11, 1), (21, 2), (26, 1), (31, 3)]);
 }
@@ -37,7 +36,7 @@ fn nothing_overtakes_a_delayed_request() {
         (0..3).for_each(|sequence| out.request(NodeId(0), SessionId(1), sequence, Buffer::default()));
         out.close(NodeId(0));
     };
-    let delay = |skip| Deviation::Message { from: 1, to: 0, skip, delay: Some(5 * MS) }.fault();
+    let delay = |skip| Fault::from(Deviation::Message { from: 1, to: 0, skip, delay: Some(5 * MS) });
     run(1, &with(with(Schedule { clients: 1, ..calm(1) }, MS, delay(1)), 6 * MS, delay(0)), &mut stage);
     assert_eq!(
         stage.reports_of(0),
@@ -47,7 +46,7 @@ fn nothing_overtakes_a_delayed_request() {
 
 #[test]
 fn an_early_timer_finds_its_time_on_the_monotonic_clock_alone() {
-    let schedule = with(calm(1), 3 * MS, Deviation::Timer { node: 0, id: 0 }.fault());
+    let schedule = with(calm(1), 3 * MS, Fault::from(Deviation::Timer { node: 0, id: 0 }));
     let (stage, _) = simulate(&schedule, |toy: &mut Toy, now: seedfast_boundary::Now, input, out: &mut _| {
         if input != Input::EndOfBurst {
             toy.report(
@@ -61,24 +60,38 @@ fn an_early_timer_finds_its_time_on_the_monotonic_clock_alone() {
 }
 
 #[test]
-fn a_deviation_is_read_back_and_a_wrong_one_is_refused() {
-    for &severity in CrashSeverity::ALL {
-        let crash = Deviation::Crash { node: 1, skip: 2, outputs: 3, severity, downtime: 4 };
-        assert_eq!(Deviation::of(&crash.fault()), Some(crash));
-    }
-    for (command, why) in [
-        ("world: lose everything", "one of the forms"),
-        ("world: lose from 0 to 7 skip 0", "there is no endpoint 7"),
-        ("world: delay from 0 to 1 skip 0 nanos 18446744073709551615", "`delay` is"),
+fn a_wrong_deviation_and_a_reserved_command_are_refused() {
+    let message = |to, delay| Fault::from(Deviation::Message { from: 0, to, skip: 0, delay });
+    let command = |text: &str| Fault::Control { target: Target::Node(0), command: text.into() };
+    for (fault, why) in [
+        (command("world: lose everything"), "one of the forms"),
+        (command("world: lose from 0 to 1 skip 0"), "give it its own `kind`"),
+        (message(7, None), "there is no endpoint 7"),
+        (message(1, Some(u64::MAX)), "`delay` is"),
     ] {
-        let fault = Fault::Control { target: Target::Node(0), command: command.into() };
-        let refusal = with(calm(2), 0, fault).check().expect_err(command);
+        let refusal = with(calm(2), 0, fault).check().expect_err(why);
         assert!(refusal.contains(why), "{refusal}");
     }
 }
 
+fn upgraded(fault: &Fault, receiver: CommandReceiver) -> Fault {
+    let mut schedule = Schedule { faults: vec![Timed::new(0, fault.clone())], ..Schedule::default() };
+    upgrade_faults(&mut schedule, receiver);
+    schedule.faults.remove(0).fault
+}
+
 #[test]
-fn released_commands_are_decoded_and_keep_their_bytes() {
+fn a_stored_crash_in_a_turn_is_read_back() {
+    for &severity in CrashSeverity::ALL {
+        let crash = Deviation::Crash { node: 1, skip: 2, outputs: 3, severity, downtime: 4 };
+        let command = format!("world: {} skip 2 outputs 3 nanos 4", severity.name());
+        let stored = Fault::Control { target: Target::Node(1), command };
+        assert_eq!(upgraded(&stored, CommandReceiver::Process), crash.into());
+    }
+}
+
+#[test]
+fn stored_commands_are_decoded() {
     for (command, variant) in [
         ("signal 15", "Terminate"),
         ("signal 9", "Signal { number: 9 }"),
@@ -97,13 +110,13 @@ fn released_commands_are_decoded_and_keep_their_bytes() {
         ("world: strike {}", "Malformed"),
     ] {
         let fault = Fault::Control { target: Target::Node(1), command: command.into() };
-        let decoded = RunFault::of_released(&fault, CommandReceiver::Kernel);
-        let is_malformed = command_mistake(&fault, CommandReceiver::Kernel).is_some();
+        let decoded = upgraded(&fault, CommandReceiver::Kernel);
+        let is_malformed = command_mistake(&decoded, CommandReceiver::Kernel).is_some();
         assert_eq!(is_malformed, variant == "Malformed", "{command}");
         assert!(is_malformed || format!("{decoded:?}").contains(variant), "{command}: {decoded:?}");
-        assert_eq!(decoded.released(), fault);
-        assert_eq!(serde_json::from_value::<RunFault>(serde_json::json!(decoded)).unwrap(), decoded);
-        let is_opaque = RunFault::of_released(&fault, CommandReceiver::Process) == fault
+        assert_eq!(upgraded(&decoded, CommandReceiver::Kernel), decoded);
+        assert_eq!(serde_json::from_value::<Fault>(serde_json::json!(decoded)).unwrap(), decoded);
+        let is_opaque = upgraded(&fault, CommandReceiver::Process) == fault
             && command_mistake(&fault, CommandReceiver::Process).is_none();
         assert_eq!(is_opaque, !command.starts_with("world: "));
     }

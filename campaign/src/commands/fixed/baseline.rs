@@ -46,7 +46,7 @@ impl FixBaseline {
             of_seeds: bundle.rate,
             relatives,
             of_variations: shrunk.variation_rate.filter(|rate| rate.is_valid() && is_comparable),
-            case: Trial { seed: shrunk.seed, plan: shrunk.run_plan() },
+            case: Trial { seed: shrunk.seed, plan: shrunk.plan.clone() },
         }
     }
 
@@ -128,7 +128,7 @@ pub(super) fn saved_cases(bundle: &Bundle, path: &Path) -> Vec<Trial> {
         .filter(|other| {
             is_same_failure(other, bundle) && !other.is_edited() && seen.insert(other.plan_hash.clone())
         })
-        .map(|other| Trial { seed: other.seed, plan: other.run_plan() })
+        .map(|other| Trial { seed: other.seed, plan: other.plan.clone() })
         .take(SAVED_CASES)
         .collect()
 }
@@ -160,7 +160,7 @@ pub(super) fn exact_kind(bundle: &Bundle, recorded: FailureKind, watchdog: Durat
     }
     let replayed = || {
         let pool = RunPool::start(former_scenario(bundle)?, 1, watchdog).ok()?;
-        let case = Trial { seed: bundle.seed, plan: bundle.run_plan() };
+        let case = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
         let mut outcome = pool.run(&[(case, None)]).ok()?.pop()?.ok()?;
         recorded.select(&mut outcome).then(|| FailureKind::of(&outcome))?
     };

@@ -68,7 +68,7 @@ pub(crate) fn fixed(
     }
     let check =
         FixCheck { scenario, bundle, options, jobs: options.jobs.map_or_else(processors, usize::from) };
-    if let Some(deviation) = RequestDeviation::of_plan(&check.bundle.run_plan()) {
+    if let Some(deviation) = RequestDeviation::of_plan(&check.bundle.plan) {
         return check.explore_again(&deviation, &kind, console);
     }
     let failure = check.bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
@@ -130,7 +130,7 @@ impl FixCheck<'_> {
     /// Runs the stages.
     fn gather(&self, trials: &mut FixTrials<'_, '_>) -> Result<FixEvidence, UserError> {
         let FixCheck { scenario, ref bundle, options, jobs } = *self;
-        let exact = Trial { seed: bundle.seed, plan: bundle.run_plan() };
+        let exact = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
         let completed = self.completed(&exact);
         // Another failure of a shrunk plan may come from what shrinking has removed.
         let case = if completed != exact && trials.recurs(&exact)? { exact } else { completed };

@@ -96,7 +96,7 @@ impl FixCheck<'_> {
         console: &mut Console<'_>,
     ) -> Result<u8, UserError> {
         let FixCheck { scenario, ref bundle, options, jobs } = *self;
-        let mut tests = BTreeSet::from_iter(SuiteTest::selected_by(&bundle.run_plan()));
+        let mut tests = BTreeSet::from_iter(SuiteTest::selected_by(&bundle.plan));
         tests.extend(
             bundle.finding.iter().flat_map(|finding| &finding.tests).filter_map(|key| SuiteTest::of_key(key)),
         );
@@ -123,7 +123,10 @@ impl FixCheck<'_> {
         for item in items.iter_mut().filter(|item| item.known.is_none()) {
             let Trial { seed, plan } = evidence.reviewed[item.raised.subject].clone();
             let path = directory.join(format!("{stem}-item-{}.repro", short_id(item.raised.subject)));
-            write_bundle(&Bundle::of_plan(scenario.name(), seed, &plan, None)?.with_inputs(scenario), &path)?;
+            write_bundle(
+                &Bundle::new(scenario.name(), seed, plan.clone(), None)?.with_inputs(scenario),
+                &path,
+            )?;
             item.replay = Some(ReplayHint::Seed.replay_of(&path));
         }
         let path = directory.join(format!("{stem}-unfixed.repro"));

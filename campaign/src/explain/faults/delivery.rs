@@ -1,7 +1,7 @@
 //! Whether signals and pauses have met a process. Unlike an armed crash, they do not wait for the next one.
 
 use super::InjectedFault;
-use seedfast_sim::__private::{KernelNotice, ProgramFault, RunFault, received_fault};
+use seedfast_sim::__private::{KernelNotice, ProgramFault, received_fault};
 use seedfast_sim::trace::{EventKind, TurnCause};
 use seedfast_sim::{Fault, Nanos};
 
@@ -21,11 +21,12 @@ impl FaultDelivery {
     /// Marks a fault as without effect if only later events can show one.
     pub(super) fn inject(&mut self, index: usize, fault: &mut InjectedFault) {
         match fault.what {
-            RunFault::Program(_, ProgramFault::Terminate | ProgramFault::Signal { .. }) if self.is_down => {}
-            RunFault::Program(_, ProgramFault::Terminate | ProgramFault::Signal { .. }) => {
+            Fault::Program { fault: ProgramFault::Terminate | ProgramFault::Signal { .. }, .. }
+                if self.is_down => {}
+            Fault::Program { fault: ProgramFault::Terminate | ProgramFault::Signal { .. }, .. } => {
                 self.queued.push(index)
             }
-            RunFault::Plain(Fault::Pause { .. }) if self.is_down => self.pauses.push(index),
+            Fault::Pause { .. } if self.is_down => self.pauses.push(index),
             _ => return,
         }
         fault.has_effect = false;
@@ -46,7 +47,7 @@ impl FaultDelivery {
                 self.current = None;
                 if let TurnCause::Control { bytes, .. } = reason {
                     let fault = received_fault(node, bytes);
-                    let signal = fault.as_ref().and_then(RunFault::program);
+                    let signal = fault.as_ref().and_then(Fault::program);
                     let place = self.queued.iter().position(|index| all[*index].what.program() == signal);
                     self.current = place.map(|place| self.queued.remove(place));
                 }

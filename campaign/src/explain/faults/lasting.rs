@@ -3,9 +3,8 @@
 use super::sentences::NOTICEABLE;
 use super::{FaultCourse, FaultWording, InjectedFault};
 use crate::base::duration::approximate;
-use seedfast_sim::__private::{RunFault, RunSchedule};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Fault, Nanos};
+use seedfast_sim::{Fault, Nanos, Schedule};
 use std::cmp::Reverse;
 
 impl InjectedFault {
@@ -17,7 +16,7 @@ impl InjectedFault {
 /// Describes the wall clocks that are wrong after these faults, beginning with the one that is furthest off. For programs,
 /// the heal sets them right.
 pub(crate) fn wrong_clocks(
-    schedule: &RunSchedule,
+    schedule: &Schedule,
     struck: &[InjectedFault],
     names: &FaultWording<'_>,
 ) -> Vec<String> {
@@ -25,7 +24,7 @@ pub(crate) fn wrong_clocks(
     offsets.resize(schedule.nodes.into(), 0);
     let mut has_steps = false;
     for fault in struck {
-        if let (Some(node), &RunFault::Plain(Fault::Step { by, .. })) = (fault.target, &fault.what)
+        if let (Some(node), &Fault::Step { by, .. }) = (fault.target, &fault.what)
             && let Some(offset) = offsets.get_mut(usize::from(node))
         {
             *offset = offset.saturating_add(by);
@@ -50,7 +49,7 @@ pub(crate) fn clock_corrections(struck: &[InjectedFault]) -> impl Iterator<Item 
     struck.split_inclusive(|fault| fault.course == FaultCourse::Heal).filter_map(|period| {
         let heal = period.last().filter(|last| last.course == FaultCourse::Heal)?;
         let is_step = |fault: &InjectedFault| {
-            matches!(fault.what, RunFault::Plain(Fault::Step { by, .. }) if by.unsigned_abs() >= NOTICEABLE)
+            matches!(fault.what, Fault::Step { by, .. } if by.unsigned_abs() >= NOTICEABLE)
         };
         let sentence = "the faults end, so the wall clocks jump to the true time".to_owned();
         period.iter().any(is_step).then(|| InjectedFault { sentence, ..heal.clone() })

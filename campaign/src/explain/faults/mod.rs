@@ -19,14 +19,13 @@ use crate::run::events;
 use delivery::FaultDelivery;
 use seedfast_sim::__private::{
     AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, FaultCategory, FaultDescription, KernelNotice,
-    KillCause, ProgramFault, RequestFault, RunFault, RunSchedule, TimedFault, fired_strikes,
-    is_overdue_record, with_reasons,
+    KillCause, ProgramFault, RequestFault, fired_strikes, is_overdue_record, with_reasons,
 };
 use seedfast_sim::explanation::{ActionKind, Explanation};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
-use seedfast_sim::{Fault, Nanos, Scenario};
+use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed};
 use std::collections::HashMap;
 
 /// How a fault acts.
@@ -53,7 +52,7 @@ pub(crate) struct InjectedFault {
     /// The index of its record in the trace.
     pub(crate) event: u64,
     /// What it does. For a strike that consists of one fault, it is that fault.
-    pub(crate) what: RunFault,
+    pub(crate) what: Fault,
     /// The node, unless it has no single one.
     pub(crate) target: Option<u8>,
     /// The time of its record.
@@ -72,13 +71,13 @@ pub(crate) struct InjectedFault {
 
 impl InjectedFault {
     /// Returns its planned length, if it is a long outage.
-    pub(crate) fn long_outage(&self, schedule: &RunSchedule) -> Option<Nanos> {
+    pub(crate) fn long_outage(&self, schedule: &Schedule) -> Option<Nanos> {
         schedule.faults.get(self.index)?.fault.strike().filter(|strike| strike.delays_heal)?.lasts()
     }
 
     /// Whether it gives its node an empty disk.
     pub(crate) fn is_wipe(&self) -> bool {
-        matches!(self.what, RunFault::Plain(Fault::LoseDevices { .. }))
+        matches!(self.what, Fault::LoseDevices { .. })
             || matches!(self.what.effect(), Some(StrikeEffect::Wipe { .. }))
     }
 
@@ -113,7 +112,7 @@ fn as_awaited(event: &Event<'_>) -> Option<AwaitedEvent> {
     }
 }
 
-fn course_of(fault: &RunFault) -> FaultCourse {
+fn course_of(fault: &Fault) -> FaultCourse {
     let FaultDescription { awaits, category, .. } = FaultDescription::of(fault);
     if let Some(AwaitedEvent::Down | AwaitedEvent::Kill | AwaitedEvent::PowerLossInCall) = awaits {
         return FaultCourse::Crash;
@@ -125,8 +124,8 @@ fn course_of(fault: &RunFault) -> FaultCourse {
         }
         FaultCategory::Byzantine | FaultCategory::Operator => FaultCourse::Other,
         FaultCategory::Disturbance => match fault {
-            RunFault::Plain(Fault::Partition { .. }) => FaultCourse::Partition,
-            RunFault::Plain(Fault::Impair { .. }) => FaultCourse::Impairment,
+            Fault::Partition { .. } => FaultCourse::Partition,
+            Fault::Impair { .. } => FaultCourse::Impairment,
             _ => FaultCourse::Other,
         },
     }
@@ -135,20 +134,20 @@ fn course_of(fault: &RunFault) -> FaultCourse {
 /// Returns the fault that an event injects, if any. `planned` has the world's faults with their indices in the schedule.
 fn begun(
     event: &Event<'_>,
-    planned: &BTreeMap<u32, (usize, RunFault)>,
+    planned: &BTreeMap<u32, (usize, Fault)>,
     wording: &FaultWording<'_>,
 ) -> Option<InjectedFault> {
     let EventKind::Fault { number, target, text, .. } = event.what else { return None };
     let (index, mut what) = planned.get(&number)?.clone();
-    if let (RunFault::Strike(strike), Some(node)) = (&what, target) {
-        what = RunFault::Strike(strike.clone().aimed_at(node));
+    if let (Fault::Strike(strike), Some(node)) = (&what, target) {
+        what = Fault::Strike(strike.clone().aimed_at(node));
     }
     let is_overdue = is_overdue_record(text);
-    if is_overdue && let RunFault::Strike(strike) = &mut what {
+    if is_overdue && let Fault::Strike(strike) = &mut what {
         strike.moment = None;
     }
     let sentence = wording.sentence(&what, target) + if is_overdue { AT_DEADLINE } else { "" };
-    if let RunFault::Strike(strike) = &what
+    if let Fault::Strike(strike) = &what
         && let [only] = &strike.effect.parts()[..]
     {
         what = only.clone();
@@ -156,10 +155,9 @@ fn begun(
     let course = course_of(&what);
     let lasts = match &what {
         // It only marks the end of an exploration's window.
-        RunFault::Program(_, ProgramFault::LastCrashPoint) => return None,
-        RunFault::Plain(fault) => fault.lasts(),
-        RunFault::Strike(strike) => strike.lasts(),
-        RunFault::Deviation { .. } | RunFault::Program(..) => None,
+        Fault::Program { fault: ProgramFault::LastCrashPoint, .. } => return None,
+        Fault::Strike(strike) => strike.lasts(),
+        fault => fault.lasts(),
     };
     let is_endless =
         matches!(course, FaultCourse::Partition | FaultCourse::Impairment) || is_directed_cut(&what);
@@ -187,7 +185,7 @@ fn at_request(
     ordinal: usize,
     event: &Event<'_>,
     turn: u64,
-    schedule: &RunSchedule,
+    schedule: &Schedule,
     wording: &FaultWording<'_>,
 ) -> Option<InjectedFault> {
     let mut deviations =
@@ -220,7 +218,7 @@ fn at_request(
     })
 }
 
-fn is_directed_cut(fault: &RunFault) -> bool {
+fn is_directed_cut(fault: &Fault) -> bool {
     matches!(fault.effect(), Some(StrikeEffect::Directed(DirectedStep::Cut { .. })))
 }
 
@@ -241,11 +239,11 @@ fn supersede(earlier: &mut [InjectedFault], next: &InjectedFault) {
 }
 
 /// Returns the faults that a trace can name by their numbers, each after its index in the schedule.
-fn by_number(schedule: &RunSchedule, trace: &[u8]) -> BTreeMap<u32, (usize, RunFault)> {
+fn by_number(schedule: &Schedule, trace: &[u8]) -> BTreeMap<u32, (usize, Fault)> {
     // A trace numbers only the faults that the world gets.
     let unplaced = schedule.faults.iter().cloned().enumerate().filter(|(_, timed)| !timed.fault.is_placed());
     let (indices, faults): (Vec<usize>, _) = unplaced.unzip();
-    let of_world = RunSchedule { faults, ..RunSchedule::default() };
+    let of_world = Schedule { faults, ..Schedule::default() };
     let mut planned = BTreeMap::new();
     for (number, index) in (0..).zip(of_world.indices_by_number()) {
         planned.extend(index.map(|index| (number, (indices[index], of_world.faults[index].fault.clone()))));
@@ -259,11 +257,7 @@ fn by_number(schedule: &RunSchedule, trace: &[u8]) -> BTreeMap<u32, (usize, RunF
 }
 
 /// Returns the faults of a run, in the order in which they took effect.
-pub(crate) fn injected(
-    schedule: &RunSchedule,
-    trace: &[u8],
-    wording: &FaultWording<'_>,
-) -> Vec<InjectedFault> {
+pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording<'_>) -> Vec<InjectedFault> {
     let planned = by_number(schedule, trace);
     let mut all: Vec<InjectedFault> = Vec::new();
     let mut armed = BTreeMap::new();
@@ -309,7 +303,7 @@ pub(crate) fn injected(
             if notice.is_some_and(KernelNotice::is_injection) {
                 fault.shown_at = turn;
             }
-            if let (Some(KernelNotice::ConnectionReset(sentence)), RunFault::Strike(strike)) =
+            if let (Some(KernelNotice::ConnectionReset(sentence)), Fault::Strike(strike)) =
                 (notice, &fault.what)
             {
                 fault.sentence = with_reasons(sentence.to_owned(), strike, wording.of(node), approximate);
@@ -346,7 +340,7 @@ pub(crate) fn injected(
 
 /// Returns the labels of the faults of programs, by the indices of their events. The author of a protocol needs the
 /// trace's own text, with its devices and turns.
-pub(crate) fn labels(scenario: &dyn Scenario, schedule: &RunSchedule, trace: &[u8]) -> HashMap<u64, String> {
+pub(crate) fn labels(scenario: &dyn Scenario, schedule: &Schedule, trace: &[u8]) -> HashMap<u64, String> {
     if scenario.executor().is_none() {
         return HashMap::new();
     }
@@ -355,7 +349,7 @@ pub(crate) fn labels(scenario: &dyn Scenario, schedule: &RunSchedule, trace: &[u
 }
 
 /// Whether a plan places a fault in the code and not in time, as it does a thread switch. No trace records those.
-pub(crate) fn is_placed(scenario: &dyn Scenario, timed: &TimedFault) -> bool {
+pub(crate) fn is_placed(scenario: &dyn Scenario, timed: &Timed) -> bool {
     scenario.executor().is_some() && timed.fault.is_placed()
 }
 
@@ -387,11 +381,11 @@ mod tests {
             cut: Cut::AfterWrite,
             restart_after: Some(2_000_000),
         };
-        let mut plan = TOY.plan_typed(1);
+        let mut plan = TOY.plan(1);
         // A node writes only its vote, early in the run.
-        plan.schedule_mut().faults = [1, 200_000_000].map(|at| TimedFault::new(at, fault.clone())).into();
+        plan.schedule.faults = [1, 200_000_000].map(|at| Timed::new(at, fault.clone())).into();
         let (_, trace) = Subject { scenario: &TOY, seed: 1, plan: &plan }.record(&mut World::new()).unwrap();
-        let found = injected(plan.schedule(), &trace, &FaultWording::new(&TOY, plan.schedule()));
+        let found = injected(&plan.schedule, &trace, &FaultWording::new(&TOY, &plan.schedule));
         let [only, idle] = &found[..] else { panic!("{} faults", found.len()) };
         assert_eq!(only.sentence, "n1 loses power with a write in flight; the node is back after 2 ms");
         assert_eq!(idle.label(idle.at), "armed without effect: n1 loses power with a write in flight");

@@ -1,7 +1,6 @@
 //! Selects the faults that most likely matter, where there is no room for all. Only shrinking can prove that they do.
 
 use super::{FaultCourse, InjectedFault};
-use seedfast_sim::__private::RunFault;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Fault, Nanos};
 use std::mem::discriminant;
@@ -35,14 +34,14 @@ fn severity(fault: &InjectedFault) -> f64 {
     let share = |ppm: u32| (f64::from(ppm) / 1e6).sqrt();
     let length = size(fault.end - fault.at).sqrt();
     match &fault.what {
-        RunFault::Plain(Fault::Step { by, .. }) => size(by.unsigned_abs()),
-        RunFault::Plain(Fault::Drift { drift, .. }) => size(drift.unsigned_abs()),
-        RunFault::Plain(Fault::Slow { turn, .. }) => length * size(*turn).sqrt(),
-        RunFault::Plain(Fault::Degrade { network, .. }) => {
+        Fault::Step { by, .. } => size(by.unsigned_abs()),
+        Fault::Drift { drift, .. } => size(drift.unsigned_abs()),
+        Fault::Slow { turn, .. } => length * size(*turn).sqrt(),
+        Fault::Degrade { network, .. } => {
             let delay = size(network.latency_max).max(share(network.tail) * size(network.tail_max));
             length * delay.max(share(network.loss.max(network.duplication).max(network.corruption)))
         }
-        RunFault::Plain(Fault::DiskDegrade { disk, .. }) => {
+        Fault::DiskDegrade { disk, .. } => {
             let delay = size(disk.sync_max.max(disk.write_max)).max(share(disk.stall) * size(disk.stall_max));
             let errors = [
                 disk.sync_failure,
@@ -62,9 +61,9 @@ fn severity(fault: &InjectedFault) -> f64 {
 fn closeness(fault: &InjectedFault, clue: &FailureClue) -> f64 {
     let involves = |node: u8| clue.nodes.is_empty() || clue.nodes.contains(&node);
     let is_on_path = match fault.what {
-        RunFault::Plain(
-            Fault::Sever { from, to, .. } | Fault::Flap { from, to, .. } | Fault::Clog { from, to, .. },
-        ) => involves(from) || involves(to),
+        Fault::Sever { from, to, .. } | Fault::Flap { from, to, .. } | Fault::Clog { from, to, .. } => {
+            involves(from) || involves(to)
+        }
         _ => fault.target.is_none_or(involves),
     };
     match clue.during.start().saturating_sub(fault.end) {
@@ -75,13 +74,14 @@ fn closeness(fault: &InjectedFault, clue: &FailureClue) -> f64 {
 }
 
 /// Whether two faults differ only in their nodes and numbers.
-pub(crate) fn is_same_kind(one: &RunFault, other: &RunFault) -> bool {
+pub(crate) fn is_same_kind(one: &Fault, other: &Fault) -> bool {
     match (one, other) {
-        (RunFault::Plain(one), RunFault::Plain(other)) => discriminant(one) == discriminant(other),
-        (RunFault::Strike(one), RunFault::Strike(other)) => {
+        (Fault::Strike(one), Fault::Strike(other)) => {
             discriminant(&one.effect) == discriminant(&other.effect)
         }
-        (RunFault::Program(_, one), RunFault::Program(_, other)) => discriminant(one) == discriminant(other),
+        (Fault::Program { fault: one, .. }, Fault::Program { fault: other, .. }) => {
+            discriminant(one) == discriminant(other)
+        }
         (one, other) => discriminant(one) == discriminant(other),
     }
 }

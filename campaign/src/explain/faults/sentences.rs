@@ -2,13 +2,11 @@
 
 use crate::base::duration::approximate;
 use crate::base::text::count;
-use seedfast_sim::__private::{
-    ProgramFault, RunFault, RunSchedule, signal_name, strike_sentence, with_reasons,
-};
+use seedfast_sim::__private::{ProgramFault, signal_name, strike_sentence, with_reasons};
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{
-    Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, PlanExecutor, Ppm, Scenario, Target,
+    Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, PlanExecutor, Ppm, Scenario, Schedule, Target,
 };
 
 /// Latencies and errors of clocks below this are not worth a mention.
@@ -26,7 +24,7 @@ pub struct FaultWording<'a> {
 
 impl<'a> FaultWording<'a> {
     /// Completes the names that a scenario gives to its nodes.
-    pub fn new(scenario: &'a dyn Scenario, schedule: &RunSchedule) -> Self {
+    pub fn new(scenario: &'a dyn Scenario, schedule: &Schedule) -> Self {
         let mut names = scenario.node_names();
         names.truncate(schedule.nodes.into());
         names.extend((names.len()..schedule.nodes.into()).map(|node| format!("n{node}")));
@@ -43,18 +41,17 @@ impl<'a> FaultWording<'a> {
     }
 
     /// Describes a fault as its schedule has it, in one line.
-    pub fn of_planned(&self, fault: &RunFault) -> String {
+    pub fn of_planned(&self, fault: &Fault) -> String {
         let node = if let Some(Target::Node(node)) = fault.target() { Some(node) } else { None };
         self.sentence(fault, node)
     }
 
     /// Describes a fault of a node in one line. Without a run, the node in focus is not known.
-    pub(super) fn sentence(&self, fault: &RunFault, node: Option<u8>) -> String {
+    pub(super) fn sentence(&self, fault: &Fault, node: Option<u8>) -> String {
         let host = node.map_or("the node in focus", |node| self.of(node));
 
         let sentence = match fault {
-            RunFault::Plain(fault) => self.plain(fault, host),
-            RunFault::Strike(strike) => match strike.effect {
+            Fault::Strike(strike) => match strike.effect {
                 // The supervisor's delay before a restart may be longer.
                 StrikeEffect::Kill { lasts: lasts @ 1.. } => {
                     let what = format!("{host} is killed and stays down for at least {}", approximate(lasts));
@@ -62,8 +59,9 @@ impl<'a> FaultWording<'a> {
                 }
                 _ => strike_sentence(strike, &self.names, &|part| self.of_planned(part), approximate),
             },
-            RunFault::Deviation { deviation, .. } => self.deviation(*deviation, host),
-            RunFault::Program(_, fault) => self.of_program(fault, node, host),
+            Fault::Deviation { deviation, .. } => self.deviation(*deviation, host),
+            Fault::Program { fault, .. } => self.of_program(fault, node, host),
+            plain => self.plain(plain, host),
         };
         // Paths and commands are the user's, and the sentence becomes a comment in bundles, scripts and tests.
         sentence.replace(char::is_control, " ")
@@ -94,6 +92,8 @@ impl<'a> FaultWording<'a> {
         }
     }
 
+    // `Fault` is non-exhaustive, so this lint takes the place of the compiler's demand for a sentence.
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn plain(&self, fault: &Fault, host: &str) -> String {
         let disk = |device| match device {
             0 => format!("the disk of {host}"),
@@ -171,6 +171,8 @@ impl<'a> FaultWording<'a> {
             Fault::Impair { how, .. } => format!("{host} {}{lasts}", self.impairment(*how)),
             Fault::Control { command, .. } => format!("{host} receives the command `{command}`"),
             Fault::Heal => "the faults end".to_owned(),
+            Fault::Strike(_) | Fault::Deviation { .. } | Fault::Program { .. } => self.of_planned(fault),
+            _ => fault.to_string(),
         }
     }
 
@@ -213,7 +215,7 @@ impl<'a> FaultWording<'a> {
     }
 
     /// Describes what is wrong with the network, the disks and the clocks from the start of a run.
-    pub(crate) fn conditions(&self, schedule: &RunSchedule) -> Vec<String> {
+    pub(crate) fn conditions(&self, schedule: &Schedule) -> Vec<String> {
         let mut all =
             [of_network(&schedule.network, NOTICEABLE), of_disk(&schedule.disk, NOTICEABLE)].concat();
         let clocks = schedule.clocks.iter().zip(&self.names);
@@ -320,7 +322,6 @@ pub(crate) fn of_disk(disk: &Disk, least: Nanos) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::__private::CommandReceiver;
 
     #[test]
     fn faults_have_host_names_and_everyday_units() {
@@ -328,7 +329,7 @@ mod tests {
         let wording = FaultWording { names, executor: None, message_names: Vec::new() };
         let network = Network { loss: 25_432, duplication: 9, ..Network::lan() };
         let crash =
-            |severity| Deviation::Crash { node: 1, skip: 0, outputs: 0, severity, downtime: 1 }.fault();
+            |severity| Fault::from(Deviation::Crash { node: 1, skip: 0, outputs: 0, severity, downtime: 1 });
         for (fault, expected) in [
             (crash(CrashSeverity::Process), "db-0 is killed"),
             (crash(CrashSeverity::Tear), "db-0 loses power and some unsynced writes"),
@@ -354,10 +355,7 @@ mod tests {
                  takes up to 500 µs",
             ),
         ] {
-            assert_eq!(
-                wording.of_planned(&RunFault::of_released(&fault, CommandReceiver::Process)),
-                expected
-            );
+            assert_eq!(wording.of_planned(&fault), expected);
         }
     }
 }

@@ -12,9 +12,9 @@ use crate::run::pool::{PooledRun, RunPool, run_one};
 use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
 use crate::traffic::TrafficDecoder;
-use seedfast_sim::__private::{RequestDeviation, RunPlan, SuiteTest};
+use seedfast_sim::__private::{RequestDeviation, SuiteTest};
 use seedfast_sim::draw::Branch;
-use seedfast_sim::{Outcome, Scenario, World};
+use seedfast_sim::{Outcome, Plan, Scenario, World};
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
@@ -83,7 +83,7 @@ pub(crate) fn require_request_support() -> Result<&'static dyn RequestSupport, U
 pub struct RequestSurvey {
     pub scenario: &'static dyn Scenario,
     /// The plan of the scenario's scope.
-    pub plan: RunPlan,
+    pub plan: Plan,
     pub bounds: ExplorationBounds,
     pub jobs: usize,
     pub threads: WorkerThreads,

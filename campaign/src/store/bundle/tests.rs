@@ -6,7 +6,7 @@ use seedfast_sim::{Clock, Cut, Fault, Loss, Network, Target, Timed};
 /// A plan with every type of fault.
 fn plan() -> Plan {
     let mut plan = Plan::default();
-    plan.workload.insert("commands".to_owned(), u64::MAX);
+    plan.workload.insert("commands".into(), u64::MAX);
     plan.schedule.nodes = 3;
     plan.schedule.clocks = vec![Clock { drift: -5, ..Clock::default() }];
     let fault = |at, fault| Timed { at, fault };
@@ -74,7 +74,7 @@ fn invalid_bundles_are_rejected_with_one_sentence() {
         ("<html>".to_owned(), "line 1"),
         (String::new(), "is not a valid bundle"),
         ("a = 1".to_owned(), "is not a valid bundle"),
-        (text.replace("format = 8", "format = 9"), "format 9, this build reads formats 1 to 8"),
+        (text.replace("format = 9", "format = 10"), "format 10, this build reads formats 1 to 9"),
         (text.replace("\"7ns\"", "\"7 days\""), "is \"7 days\": write a time in s, ms, us or ns"),
         (text.replace("nodes = 3", "nodes = 300"), "[plan.schedule]: `nodes`: invalid value"),
         (text.replace("plan.parameters", "plan.settings"), "Seedfast has no setting `commands`"),

@@ -9,12 +9,10 @@ use seedfast_boundary::{
     Buffer, DeviceId, Duration, GroupId, Input, Kind, Now, ObservationKind, Outbox, Output, PeerSet, Process,
     TimerId,
 };
-use seedfast_sim::__private::{
-    PlanRun, RunFault, RunPlan, TimedFault, TriggerRule, fired_strikes, list_fired_strikes, run_plan,
-};
+use seedfast_sim::__private::{TriggerRule, fired_strikes, list_fired_strikes, run_plan};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Event, EventKind, Memory, TraceReader};
-use seedfast_sim::{Fault, Loss, Nanos, Scenario, Target, World};
+use seedfast_sim::{Fault, Loss, Nanos, Plan, RunRequest, Scenario, Target, Timed, World};
 
 const SEEDS: u64 = 60;
 const HEARTBEAT: Kind = Kind(1);
@@ -89,11 +87,11 @@ fn beacons() -> ProcessCluster {
     with_tick(40 * MILLI)
 }
 
-fn trace_of(cluster: &ProcessCluster, seed: u64, plan: &RunPlan) -> Vec<u8> {
+fn trace_of(cluster: &ProcessCluster, seed: u64, plan: &Plan) -> Vec<u8> {
     let mut trace = Memory::default();
-    let mut scene = cluster.scene_typed(plan, seed).unwrap();
+    let mut scene = cluster.scene(plan, seed).unwrap();
     let outcome =
-        run_plan(&mut World::new(), PlanRun::whole(seed, plan), None, &mut *scene, &mut trace).outcome;
+        run_plan(&mut World::new(), RunRequest::whole(seed, plan), None, &mut *scene, &mut trace).outcome;
     assert_eq!(outcome.broken, None, "seed {seed}");
     trace.0
 }
@@ -102,33 +100,33 @@ fn events(trace: &[u8]) -> impl Iterator<Item = Event<'_>> {
     TraceReader::new(trace).unwrap().map(Result::unwrap)
 }
 
-fn plans_with_triggers(cluster: &ProcessCluster) -> Vec<(u64, RunPlan)> {
-    let mut plans: Vec<_> = (0..SEEDS).map(|seed| (seed, cluster.plan_typed(seed))).collect();
-    plans.retain(|(_, plan)| plan.schedule().has_triggers());
+fn plans_with_triggers(cluster: &ProcessCluster) -> Vec<(u64, Plan)> {
+    let mut plans: Vec<_> = (0..SEEDS).map(|seed| (seed, cluster.plan(seed))).collect();
+    plans.retain(|(_, plan)| plan.schedule.has_triggers());
     assert!(!plans.is_empty());
     plans
 }
 
-fn fired_in(cluster: &ProcessCluster, seed: u64, plan: &RunPlan) -> Vec<TimedFault> {
+fn fired_in(cluster: &ProcessCluster, seed: u64, plan: &Plan) -> Vec<Timed> {
     fired_strikes(&mut events(&trace_of(cluster, seed, plan))).into_iter().map(|(_, timed)| timed).collect()
 }
 
-fn all_fired(cluster: &ProcessCluster) -> Vec<TimedFault> {
+fn all_fired(cluster: &ProcessCluster) -> Vec<Timed> {
     plans_with_triggers(cluster).iter().flat_map(|(seed, plan)| fired_in(cluster, *seed, plan)).collect()
 }
 
 /// Returns the plain faults of an entry, or the entry itself if it has none.
-fn parts(timed: &TimedFault) -> Vec<RunFault> {
+fn parts(timed: &Timed) -> Vec<Fault> {
     let parts = timed.fault.strike().map(|strike| strike.effect.parts());
     parts.filter(|parts| !parts.is_empty()).unwrap_or_else(|| vec![timed.fault.clone()])
 }
 
-fn is_crash(fault: &RunFault) -> bool {
-    matches!(fault.plain(), Some(Fault::Crash { .. }))
+fn is_crash(fault: &Fault) -> bool {
+    matches!(fault, Fault::Crash { .. })
 }
 
-fn first_rule(plan: &RunPlan) -> &TriggerRule {
-    plan.schedule().faults.iter().find_map(|timed| timed.fault.triggers()).unwrap()
+fn first_rule(plan: &Plan) -> &TriggerRule {
+    plan.schedule.faults.iter().find_map(|timed| timed.fault.triggers()).unwrap()
 }
 
 #[test]
@@ -137,7 +135,7 @@ fn a_rare_message_is_likelier_to_be_struck_than_a_heartbeat() {
     let sparse = beacons().faults(&[FaultFamily::Partitions]);
     let mut fired = Vec::new();
     for (seed, mut plan) in plans_with_triggers(&sparse) {
-        for rule in plan.schedule_mut().faults.iter_mut().filter_map(|timed| timed.fault.triggers_mut()) {
+        for rule in plan.schedule.faults.iter_mut().filter_map(|timed| timed.fault.triggers_mut()) {
             *rule = TriggerRule { armed: 1_000_000, ticks: 10, interval: 1_000, ..rule.clone() };
         }
         fired.extend(fired_in(&sparse, seed, &plan));
@@ -155,8 +153,8 @@ fn the_list_of_fired_strikes_gives_the_same_run() {
         |event: &Event<'_>| !matches!(event.what, EventKind::Fault { .. } | EventKind::FaultEnded { .. });
     for (seed, mut plan) in plans_with_triggers(&cluster) {
         let drawn = trace_of(&cluster, seed, &plan);
-        list_fired_strikes(plan.schedule_mut(), &mut events(&drawn));
-        assert!(!plan.schedule().has_triggers());
+        list_fired_strikes(&mut plan.schedule, &mut events(&drawn));
+        assert!(!plan.schedule.has_triggers());
         let listed = trace_of(&cluster, seed, &plan);
         for (one, other) in
             events(&drawn).filter(is_of_processes).zip(events(&listed).filter(is_of_processes))
@@ -172,10 +170,7 @@ fn triggers_keep_to_the_families_and_spare_nodes() {
     assert!(!fired.is_empty());
     for fault in fired.iter().flat_map(parts) {
         assert!(
-            matches!(
-                fault.plain(),
-                Some(Fault::Crash { loss: Loss::Process, target: Target::Node(0 | 2), .. })
-            ),
+            matches!(fault, Fault::Crash { loss: Loss::Process, target: Target::Node(0 | 2), .. }),
             "{fault}"
         );
     }
@@ -188,9 +183,7 @@ fn an_edit_that_shortens_plain_faults_shortens_those_of_triggers() {
             *lasts = MILLI;
         }
     });
-    let lasts = |fault: RunFault| {
-        fault.strike().map_or(fault.plain().and_then(Fault::lasts), |strike| strike.lasts())
-    };
+    let lasts = |fault: Fault| fault.strike().map_or(fault.lasts(), |strike| strike.lasts());
     assert_eq!(all_fired(&cluster).iter().flat_map(parts).filter_map(lasts).max(), Some(MILLI));
 }
 
@@ -212,11 +205,11 @@ fn nothing_is_fired_in_a_quiet_stretch_or_after_the_heal() {
     let cluster = beacons()
         .line_rule("up", LineRule::Recovers(LineSelector::text("rare"), std::time::Duration::from_secs(2)));
     for (seed, plan) in plans_with_triggers(&cluster) {
-        let calm = |timed: &TimedFault| match timed.fault.effect() {
+        let calm = |timed: &Timed| match timed.fault.effect() {
             Some(StrikeEffect::Quiet { lasts }) => Some(timed.at..timed.at + lasts),
             _ => (timed.fault == Fault::Heal).then_some(timed.at..Nanos::MAX),
         };
-        let stretches: Vec<_> = plan.schedule().faults.iter().filter_map(calm).collect();
+        let stretches: Vec<_> = plan.schedule.faults.iter().filter_map(calm).collect();
         assert!(stretches.len() > 1);
         for timed in fired_in(&cluster, seed, &plan) {
             assert!(!stretches.iter().any(|stretch| stretch.contains(&timed.at)), "seed {seed}: {timed:?}");
@@ -226,8 +219,8 @@ fn nothing_is_fired_in_a_quiet_stretch_or_after_the_heal() {
 
 #[test]
 fn latencies_follow_the_timers() {
-    let latency = |timed: TimedFault| match timed.fault {
-        RunFault::Plain(Fault::Degrade { network, .. }) => Some(network.latency_max),
+    let latency = |timed: Timed| match timed.fault {
+        Fault::Degrade { network, .. } => Some(network.latency_max),
         _ => None,
     };
     let longest = |tick| all_fired(&with_tick(tick)).into_iter().filter_map(latency).max().unwrap();
@@ -238,7 +231,7 @@ fn latencies_follow_the_timers() {
 fn an_idle_timer_sets_the_pace_of_few_seeds() {
     let node = || TimeBeacon { tick: 40 * MILLI, has_idle_timer: true, ..TimeBeacon::default() };
     let idle = ProcessCluster::new("beacons", 3, move |_| node());
-    let is_slow = |timed: &&TimedFault| matches!(timed.fault.plain(), Some(Fault::Degrade { network, .. }) if network.latency_max > 9 * MILLI);
+    let is_slow = |timed: &&Timed| matches!(timed.fault, Fault::Degrade { network, .. } if network.latency_max > 9 * MILLI);
     let (with, without) = (all_fired(&idle), all_fired(&beacons()));
     assert!(with.len() * 10 > without.len() * 7, "{} and {} strikes", with.len(), without.len());
     // At the pace of the idle timer, every seed would have such links.
@@ -248,7 +241,7 @@ fn an_idle_timer_sets_the_pace_of_few_seeds() {
 #[test]
 fn messages_are_very_late_unless_their_delay_is_bounded() {
     let cluster = beacons().faults(&[FaultFamily::Messages, FaultFamily::Partitions]);
-    let has_very_late_message = |(seed, plan): (u64, RunPlan)| {
+    let has_very_late_message = |(seed, plan): (u64, Plan)| {
         let rule = first_rule(&plan);
         rule.actions == [super::Isolate]
             && events(&trace_of(&cluster, seed, &plan))
@@ -260,19 +253,18 @@ fn messages_are_very_late_unless_their_delay_is_bounded() {
         .max_message_delay(std::time::Duration::from_millis(50))
         .never("late", |line| line.contains("late"));
     for seed in 0..SEEDS {
-        trace_of(&bounded, seed, &bounded.plan_typed(seed));
+        trace_of(&bounded, seed, &bounded.plan(seed));
     }
 }
 
 #[test]
 fn some_seeds_only_reorder_messages_if_the_scenario_allows_it() {
-    let only_reorders =
-        |cluster: &ProcessCluster, seed: u64| match &cluster.plan_typed(seed).schedule().faults[..] {
-            [TimedFault { at, fault: RunFault::Plain(Fault::Degrade { network, lasts, .. }) }, heal] => {
-                network.tail >= 300_000 && network.loss == 0 && at + lasts + network.tail_max <= heal.at
-            }
-            _ => false,
-        };
+    let only_reorders = |cluster: &ProcessCluster, seed: u64| match &cluster.plan(seed).schedule.faults[..] {
+        [Timed { at, fault: Fault::Degrade { network, lasts, .. } }, heal] => {
+            network.tail >= 300_000 && network.loss == 0 && at + lasts + network.tail_max <= heal.at
+        }
+        _ => false,
+    };
     let count = |cluster: ProcessCluster| (0..1_000).filter(|seed| only_reorders(&cluster, *seed)).count();
     assert!((40..80).contains(&count(beacons())));
     assert_eq!(count(beacons().faults(&[FaultFamily::Partitions, FaultFamily::Crashes])), 0);
@@ -281,7 +273,7 @@ fn some_seeds_only_reorder_messages_if_the_scenario_allows_it() {
         .max_message_delay(std::time::Duration::from_millis(50))
         .never("late", |line| line.contains("late"));
     for seed in (0..200).filter(|seed| only_reorders(&beacons(), *seed)) {
-        trace_of(&bounded, seed, &bounded.plan_typed(seed));
+        trace_of(&bounded, seed, &bounded.plan(seed));
     }
 }
 

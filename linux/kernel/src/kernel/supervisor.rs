@@ -6,10 +6,10 @@ use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 use crate::kernel::base::MILLI;
 use crate::platform::{PANICKED, ProgramMain};
 use seedfast_sim::__private::{
-    AimedCrash, FailureRecord, KernelNotice, KillCause, ProgramFault, QuotedLine, RunFault, SIGNAL_NAMES,
+    AimedCrash, FailureRecord, KernelNotice, KillCause, ProgramFault, QuotedLine, SIGNAL_NAMES,
     received_fault,
 };
-use seedfast_sim::{Formatted, Loss, Violation};
+use seedfast_sim::{Fault, Formatted, Loss, Violation};
 
 /// The interval in which a program that waits for the heal checks for it.
 const POLL: u64 = 250 * MILLI;
@@ -226,7 +226,7 @@ impl Kernel {
             return;
         }
         let fault = received_fault(self.setup.node, command);
-        if let Some(RunFault::Strike(strike)) = fault {
+        if let Some(Fault::Strike(strike)) = fault {
             return self.strike(strike);
         }
         let command = String::from_utf8_lossy(command);

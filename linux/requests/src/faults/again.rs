@@ -11,7 +11,7 @@ use seedfast_campaign::__private::{
     RequestSurvey, RunPool, Trial, execute, review_items, test_name,
 };
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{PlanKey, RequestDeviation, RequestFault, RunPlan, SuiteTest, TestEnding};
+use seedfast_sim::__private::{PlanKey, RequestDeviation, RequestFault, SuiteTest, TestEnding};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{NoTrace, Scenario, World};
 use std::ops::ControlFlow;
@@ -51,7 +51,7 @@ impl FindingSchedules {
         }
         let survey = RequestSurvey {
             scenario,
-            plan: RunPlan::of_released(&scope.plan),
+            plan: scope.plan.clone(),
             bounds,
             jobs,
             threads: Default::default(),

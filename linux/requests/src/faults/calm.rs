@@ -6,10 +6,8 @@ use seedfast_campaign::__private::{
     FailedStart, load_scenario_file, run, set_deadline, stretched, without_advice,
 };
 use seedfast_campaign::executor::is_overdue;
-use seedfast_sim::__private::{
-    PlanKey, PlanRun, RunPlan, ServerContacts, SuiteTest, TestEnding, TestExecution,
-};
-use seedfast_sim::{Fault, NoTrace, Scenario, World};
+use seedfast_sim::__private::{PlanKey, ServerContacts, SuiteTest, TestEnding, TestExecution};
+use seedfast_sim::{Fault, NoTrace, Plan, RunRequest, Scenario, World};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -25,7 +23,7 @@ const TOO_LONG: &str = "the run takes over 90 s: name fewer or shorter tests in 
 /// A cluster that has booted.
 struct CalmCluster {
     scenario: &'static dyn Scenario,
-    plan: RunPlan,
+    plan: Plan,
 }
 
 /// The result of a run, or of a boot that has failed. Secrets are not masked yet.
@@ -88,8 +86,8 @@ impl CalmCluster {
             let FailedStart { program, contacts } = *start;
             CalmRun { contacts, failure: Some(error.to_string()), unstarted: program, ..CalmRun::default() }
         })?;
-        let mut plan = RunPlan::of_released(&scenario.exploration_scope(SEED).plan);
-        plan.schedule_mut().faults.retain(|timed| timed.fault == Fault::Heal);
+        let mut plan = scenario.exploration_scope(SEED).plan.clone();
+        plan.schedule.faults.retain(|timed| timed.fault == Fault::Heal);
         plan.set(PlanKey::RecordTraffic, 1);
         Ok(CalmCluster { scenario, plan })
     }
@@ -104,11 +102,11 @@ impl CalmCluster {
         let mut plan = self.plan.clone();
         if let Some(test) = test {
             plan.set(PlanKey::Test(test.clone()), 1);
-            plan.numbers_mut().extend((!test.name.is_empty()).then_some((PlanKey::TestTurns, MAX_TURNS)));
+            plan.workload.extend((!test.name.is_empty()).then_some((PlanKey::TestTurns, MAX_TURNS)));
         }
         let boot = self.scenario.executor().and_then(|executor| executor.faults_begin()).unwrap_or_default();
         let until = limit.map(|limit| seedfast_boundary::Instant::from_nanos(boot + limit.as_nanos() as u64));
-        let request = PlanRun { until, ..PlanRun::whole(SEED, &plan) };
+        let request = RunRequest { until, ..RunRequest::whole(SEED, &plan) };
         set_deadline(Instant::now().checked_add(stretched(MAX_TIME)));
         let result = run(&mut World::new(), self.scenario, request, &mut NoTrace);
         let too_long = is_overdue().then(|| TOO_LONG.to_owned());

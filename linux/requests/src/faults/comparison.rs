@@ -134,10 +134,8 @@ impl<'a> RunComparison<'a> {
         let found = space.stacks.get((schedule.baseline, deviation.place), || {
             (self.runner.before_run)();
             let Trial { seed, plan } = space.trial_with(schedule, deviation);
-            let frames = space
-                .scenario
-                .executor()
-                .and_then(|executor| executor.locate_request_typed(seed, &plan).ok());
+            let frames =
+                space.scenario.executor().and_then(|executor| executor.locate_request(seed, &plan).ok());
             Ok(frames.unwrap_or_default())
         });
         found.unwrap_or_default()

@@ -16,13 +16,12 @@ use seedfast_campaign::__private::{
 use seedfast_campaign::executor;
 use seedfast_campaign::user_error::UserError;
 use seedfast_sim::__private::{
-    NO_RECOVERY, PlanKey, RequestFault, RunActivity, RunFault, RunPlan, SERVER_EXIT, SuiteTest, TestEnding,
-    TestExecution, TimedFault,
+    NO_RECOVERY, PlanKey, RequestFault, RunActivity, SERVER_EXIT, SuiteTest, TestEnding, TestExecution,
 };
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Nanos, Outcome, Scenario, Target, World};
+use seedfast_sim::{Fault, Nanos, Outcome, Scenario, Target, Timed, World};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -40,7 +39,7 @@ static EXPLORED: RunCache<(usize, SuiteTest), Arc<RequestSpace>> = RunCache::new
 type DrawnVerdict = (RequestVerdict, ItemIdentity);
 
 /// Whether a fault only delays requests or breaks connections.
-fn disturbs_requests(fault: &RunFault) -> bool {
+fn disturbs_requests(fault: &Fault) -> bool {
     match fault.effect() {
         Some(effect) if effect.is_group() => effect.parts().iter().all(disturbs_requests),
         Some(effect) => {
@@ -50,23 +49,21 @@ fn disturbs_requests(fault: &RunFault) -> bool {
             )
         }
         None => matches!(
-            fault.plain(),
-            Some(
-                Fault::Pause { .. }
-                    | Fault::Slow { .. }
-                    | Fault::Partition { .. }
-                    | Fault::Isolate { .. }
-                    | Fault::Sever { .. }
-                    | Fault::Flap { .. }
-                    | Fault::Clog { .. }
-                    | Fault::Degrade { .. }
-                    | Fault::DiskDegrade { .. }
-            )
+            fault,
+            Fault::Pause { .. }
+                | Fault::Slow { .. }
+                | Fault::Partition { .. }
+                | Fault::Isolate { .. }
+                | Fault::Sever { .. }
+                | Fault::Flap { .. }
+                | Fault::Clog { .. }
+                | Fault::Degrade { .. }
+                | Fault::DiskDegrade { .. }
         ),
     }
 }
 
-fn slows_threads(fault: &RunFault) -> bool {
+fn slows_threads(fault: &Fault) -> bool {
     fault.strike().is_some_and(|strike| matches!(strike.effect, StrikeEffect::SlowThreads { .. }))
 }
 
@@ -173,7 +170,7 @@ fn explored(
         let survey = RequestSurvey {
             scenario,
             bounds: ExplorationBounds::of_requests(scenario, &scope, CONTROL_SEED),
-            plan: RunPlan::of_released(&scope.plan),
+            plan: scope.plan.clone(),
             jobs: 1,
             threads: Default::default(),
             watchdog: Duration::MAX,
@@ -208,7 +205,7 @@ impl<'a> ControlRunner<'a> {
             }
         }
         // Other faults, such as a signal or a failed disk, are a reason to exit.
-        let mut faults = trial.plan.schedule().faults.iter().map(|timed| &timed.fault);
+        let mut faults = trial.plan.schedule.faults.iter().map(|timed| &timed.fault);
         let is_unasked =
             faults.all(|fault| *fault == Fault::Heal || disturbs_requests(fault) || slows_threads(fault));
         let verdict = if is_unasked && self.space.baselines[0].exits.is_empty() {
@@ -290,7 +287,7 @@ impl<'a> ControlRunner<'a> {
         }
         // A race between threads, or data that a crash has lost, may break the same assertion.
         drawn.0.plan.remove(&PlanKey::TestRepeats);
-        drawn.0.plan.schedule_mut().faults.retain(|TimedFault { fault, .. }| {
+        drawn.0.plan.schedule.faults.retain(|Timed { fault, .. }| {
             let is_explained =
                 if slows_threads(fault) { follows_delay } else { follows_kill || disturbs_requests(fault) };
             *fault == Fault::Heal || !is_explained
@@ -316,7 +313,7 @@ impl<'a> ControlRunner<'a> {
                     clients_too: true,
                     lasts: OUTAGE,
                 };
-                trial.plan.schedule_mut().faults.push(TimedFault::new(request.at, fault));
+                trial.plan.schedule.faults.push(Timed::new(request.at, fault));
                 forgo_checkpoints(&mut trial);
                 Ok(Arc::new(RunSymptoms::of(baseline, schedule, &self.execute(&trial)?)))
             })?;

@@ -132,23 +132,23 @@ impl RequestSpace {
             if baseline.test.is_some() {
                 plan.set(PlanKey::HealDelay, hold);
             } else {
-                let heals = plan.schedule_mut().faults.iter_mut().filter(|timed| timed.fault == Fault::Heal);
+                let heals = plan.schedule.faults.iter_mut().filter(|timed| timed.fault == Fault::Heal);
                 heals.for_each(|heal| heal.at += hold);
-                plan.schedule_mut().end += hold;
+                plan.schedule.end += hold;
             }
         }
         for (name, request) in PlanKey::CHECKPOINT_TIMES.into_iter().zip([0, schedule.request]) {
             plan.set(name, baseline.requests[request].at);
         }
         let caller = deviation.place.caller;
-        plan.schedule_mut().faults.push(ProgramFault::Request(deviation).timed(0, caller));
+        plan.schedule.faults.push(ProgramFault::Request(deviation).timed(0, caller));
         Trial { seed: self.seed, plan }
     }
 }
 
 /// Makes a trial run from the end of the boot.
 fn forgo_checkpoints(trial: &mut Trial) {
-    trial.plan.numbers_mut().retain(|name, _| !PlanKey::CHECKPOINT_TIMES.contains(name));
+    trial.plan.workload.retain(|name, _| !PlanKey::CHECKPOINT_TIMES.contains(name));
 }
 
 impl NumberedSchedules for RequestSpace {

@@ -10,11 +10,11 @@ use seedfast_campaign::__private::{
 };
 use seedfast_campaign::executor::is_overdue;
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{PlanKey, RepeatMode, RunPlan, SuiteTest, TestEnding, TestExecution};
+use seedfast_sim::__private::{PlanKey, RepeatMode, SuiteTest, TestEnding, TestExecution};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Fault, NoTrace, World};
+use seedfast_sim::{Fault, NoTrace, Plan, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Instant;
@@ -32,7 +32,7 @@ const REASON_WIDTH: usize = 400;
 pub(super) struct BaselineRun {
     pub(super) test: Option<SuiteTest>,
     /// The plan to which a schedule adds its fault.
-    pub(super) plan: RunPlan,
+    pub(super) plan: Plan,
     /// The requests that get faults.
     pub(super) requests: Vec<SeenRequest>,
     /// The number of tests that its runner has reported.
@@ -102,12 +102,12 @@ pub(super) fn baseline(
     test: Option<&SuiteTest>,
 ) -> Result<BaselineRun, UserError> {
     let mut plan = survey.plan.clone();
-    plan.schedule_mut().faults.retain(|timed| timed.fault == Fault::Heal);
+    plan.schedule.faults.retain(|timed| timed.fault == Fault::Heal);
     plan.set(PlanKey::RecordTraffic, 1);
     if let Some(test) = test {
         let turns = survey.max_turns.unwrap_or(BASELINE_TURNS).min(BASELINE_TURNS);
-        plan.numbers_mut().extend([(PlanKey::Test(test.clone()), 1), (PlanKey::TestTurns, turns)]);
-        plan.numbers_mut()
+        plan.workload.extend([(PlanKey::Test(test.clone()), 1), (PlanKey::TestTurns, turns)]);
+        plan.workload
             .extend((survey.bounds.bound > 0).then_some((PlanKey::TestRepeats, RepeatMode::Once as u64)));
     }
     let mut result = execute(world, survey.scenario, survey.bounds.seed, &plan, &mut NoTrace);

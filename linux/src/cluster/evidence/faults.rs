@@ -3,8 +3,8 @@
 use crate::cluster::Cluster;
 use crate::cluster::plan::nanos;
 use seedfast_harness::printed::PrintedHistory;
-use seedfast_sim::__private::{BTreeMap, BTreeSet, RunSchedule};
-use seedfast_sim::{Fault, Nanos};
+use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{Fault, Nanos, Schedule};
 
 pub(super) struct FaultTimes {
     /// The times of the faults that were drawn for an instant.
@@ -20,7 +20,7 @@ pub(super) struct FaultTimes {
 }
 
 impl FaultTimes {
-    pub(super) fn new(cluster: &Cluster, schedule: &RunSchedule) -> Self {
+    pub(super) fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
         let warm_up = nanos(cluster.times.warm_up);
         let faults = schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal);
         // What begins exactly with the clients is the environment of the whole run. Commands accompany crashes, or are

@@ -12,9 +12,9 @@ use program::ProgramWatch;
 use seedfast_campaign::duration::human;
 use seedfast_harness::printed::PrintedHistory;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
-use seedfast_sim::__private::{FailureRecord, KernelNotice, RunSchedule};
+use seedfast_sim::__private::{FailureRecord, KernelNotice};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::{Nanos, Seen};
+use seedfast_sim::{Nanos, Schedule, Seen};
 use std::cell::RefCell;
 use std::process::Termination;
 use std::rc::Rc;
@@ -104,7 +104,7 @@ pub(crate) struct ClusterWatch {
 }
 
 impl ClusterWatch {
-    pub(crate) fn new(cluster: &Cluster, schedule: &RunSchedule) -> Self {
+    pub(crate) fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
         ClusterWatch {
             nodes: cluster
                 .nodes()

@@ -4,21 +4,19 @@ use crate::cluster::Cluster;
 use crate::cluster::judges::remedies::{DISK_ERRORS, POWER_LOSSES};
 use crate::job::messages::JobRequest;
 use seedfast_campaign::__private::{extra_run, is_same_kind};
-use seedfast_sim::__private::{FaultDescription, NodeOutage, ProgramFault, RunFault, RunPlan};
+use seedfast_sim::__private::{FaultDescription, NodeOutage, ProgramFault};
 use seedfast_sim::deviation::CrashSeverity;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::strike::{FileFault, StrikeEffect};
-use seedfast_sim::{Fault, Loss, NoTrace};
+use seedfast_sim::{Fault, Loss, NoTrace, Plan};
 
-fn is_disk_error(fault: &RunFault) -> bool {
+fn is_disk_error(fault: &Fault) -> bool {
     match fault {
-        RunFault::Plain(
-            Fault::FailSync { .. }
-            | Fault::FailWrite { .. }
-            | Fault::DiskFull { .. }
-            | Fault::Unreadable { .. },
-        ) => true,
-        RunFault::Strike(strike) => {
+        Fault::FailSync { .. }
+        | Fault::FailWrite { .. }
+        | Fault::DiskFull { .. }
+        | Fault::Unreadable { .. } => true,
+        Fault::Strike(strike) => {
             matches!(strike.effect, StrikeEffect::File { fault: FileFault::FailedSync(_), .. })
                 || FaultDescription::of(fault).outage == Some(NodeOutage::Failing)
                 || strike.effect.parts().iter().any(is_disk_error)
@@ -28,37 +26,31 @@ fn is_disk_error(fault: &RunFault) -> bool {
 }
 
 /// Turns a power loss into a kill at the same moment.
-fn keep_power(fault: &mut RunFault) {
+fn keep_power(fault: &mut Fault) {
     if let Some(rule) = fault.triggers_mut() {
-        return rule.limits.iter_mut().for_each(keep_power_in_crash);
+        return rule.limits.iter_mut().for_each(keep_power);
     }
     match fault {
-        RunFault::Plain(fault) => keep_power_in_crash(fault),
-        RunFault::Program(_, ProgramFault::CrashInWrite(crash)) => crash.loss = Loss::Process,
-        RunFault::Program(_, ProgramFault::CrashAtPoint { severity, .. }) => {
+        Fault::Crash { loss, .. } => *loss = Loss::Process,
+        Fault::Program { fault: ProgramFault::CrashInWrite(crash), .. } => crash.loss = Loss::Process,
+        Fault::Program { fault: ProgramFault::CrashAtPoint { severity, .. }, .. } => {
             *severity = CrashSeverity::Process
         }
-        RunFault::Strike(strike) if strike.effect.is_group() => {
+        Fault::Strike(strike) if strike.effect.is_group() => {
             let mut parts = strike.effect.parts();
             parts.iter_mut().for_each(keep_power);
-            strike.effect = StrikeEffect::group(parts);
+            strike.effect = StrikeEffect::Faults(parts);
         }
         _ => {}
     }
 }
 
-fn keep_power_in_crash(fault: &mut Fault) {
-    if let Fault::Crash { loss, .. } = fault {
-        *loss = Loss::Process;
-    }
-}
-
-fn without(family: &str, plan: &RunPlan) -> RunPlan {
+fn without(family: &str, plan: &Plan) -> Plan {
     let mut plan = plan.clone();
     if family == DISK_ERRORS {
-        plan.schedule_mut().faults.retain(|timed| !is_disk_error(&timed.fault));
+        plan.schedule.faults.retain(|timed| !is_disk_error(&timed.fault));
     } else {
-        plan.schedule_mut().faults.iter_mut().for_each(|timed| keep_power(&mut timed.fault));
+        plan.schedule.faults.iter_mut().for_each(|timed| keep_power(&mut timed.fault));
     }
     plan
 }

@@ -31,9 +31,9 @@ use crate::platform::leave_nodes;
 use crate::platform::sys_status::{OrExhausted, job_status};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_campaign::execute::refusing_on_panic;
-use seedfast_sim::__private::{PlanKey, PlanRun, ProgramFault, RequestDeviation, begin_booted, run_before};
+use seedfast_sim::__private::{PlanKey, ProgramFault, RequestDeviation, begin_booted, run_before};
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Nanos, World};
+use seedfast_sim::{Nanos, RunRequest, World};
 use std::ops::ControlFlow;
 use std::sync::LazyLock;
 
@@ -137,13 +137,13 @@ impl Cluster {
         if !is_plain
             || self.has_functions()
             || settings.max_memory == 0
-            || request_faults(request.plan.schedule()).ok()?.len() != 1
+            || request_faults(&request.plan.schedule).ok()?.len() != 1
         {
             return None;
         }
         let mut common = request.plan.clone();
         common
-            .schedule_mut()
+            .schedule
             .faults
             .retain(|timed| !matches!(timed.fault.program(), Some(ProgramFault::Request(_))));
         for name in PlanKey::CHECKPOINT_TIMES.into_iter().chain([PlanKey::TestRepeats, PlanKey::HealDelay]) {
@@ -185,7 +185,7 @@ impl Cluster {
             scene.adopt(of_seed);
             begin_booted(
                 world,
-                PlanRun::whole(request.seed, &switches::for_world(&request.plan)),
+                RunRequest::whole(request.seed, &switches::for_world(&request.plan)),
                 &mut scene,
             );
             return Some(self.run_prefix(world, scene, request, prefix));

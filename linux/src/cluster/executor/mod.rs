@@ -19,7 +19,7 @@ use crate::kernel::file_system::remark_on_ext4;
 use seedfast_boundary::Instant;
 use seedfast_campaign::__private::is_repetition;
 use seedfast_campaign::{CoreFiles, executor};
-use seedfast_sim::__private::{DiagnosedRun, PlanRun, RunPlan, SuiteTest};
+use seedfast_sim::__private::SuiteTest;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest, SourceFrame};
 use seedfast_sim::sorting::CollectTree;
@@ -30,7 +30,7 @@ use std::sync::PoisonError;
 impl Cluster {
     fn run_branch(
         &self,
-        request: PlanRun<'_>,
+        request: RunRequest<'_>,
         branch: Option<Branch>,
         trace: &mut dyn TraceSink,
     ) -> Result<RunOutput, String> {
@@ -76,34 +76,32 @@ impl Cluster {
         self.declared.lock().unwrap_or_else(PoisonError::into_inner).extend(declared);
         self.executables.used.lock().unwrap_or_else(PoisonError::into_inner).append(&mut response.executed);
         let [trace_bytes, events, delivered, sim_nanos] = response.counts;
-        let outcome = Outcome {
-            broken: response.detected.zip(response.failures.first()).map(|((at, event), first)| Broken {
-                violation: first.violation(),
-                at,
-                event,
-            }),
-            failures: response.failures,
-            trace_hash: response.trace_hash,
-            trace_bytes,
-            events,
-            delivered,
-            sim_nanos,
-            effects: response
-                .effects
-                .iter()
-                .map(|(name, count)| (seedfast_campaign::names::kept(name), *count))
-                .collect_map(),
-            probes: response.probes,
-            evidence: response.evidence,
-            activity: response.activity,
-        };
+        let mut outcome = Outcome::default();
+        outcome.broken = response
+            .detected
+            .zip(response.failures.first())
+            .map(|((at, event), first)| Broken { violation: first.violation(), at, event });
+        outcome.failures = response.failures;
+        outcome.trace_hash = response.trace_hash;
+        outcome.trace_bytes = trace_bytes;
+        outcome.events = events;
+        outcome.delivered = delivered;
+        outcome.sim_nanos = sim_nanos;
+        outcome.effects = response
+            .effects
+            .iter()
+            .map(|(name, count)| (seedfast_campaign::names::kept(name), *count))
+            .collect_map();
+        outcome.probes = response.probes;
+        outcome.evidence = response.evidence;
+        outcome.activity = response.activity;
         let JobResponse { history, is_cut, is_judged_at_end, .. } = response;
         Ok(RunOutput { outcome, history, events: String::new(), is_cut, is_judged_at_end })
     }
 }
 
 impl PlanExecutor for Cluster {
-    fn list_drawn_faults_typed(&self, seed: u64, plan: &RunPlan) -> Result<Option<RunPlan>, String> {
+    fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
         let request = JobRequest {
             seed: self.seed_of_draws(seed),
             plan: plan.clone(),
@@ -114,26 +112,25 @@ impl PlanExecutor for Cluster {
         Ok((!listed.is_empty()).then(|| switches::with_listed(plan, listed)))
     }
 
-    fn execute_typed(
-        &self,
-        request: PlanRun<'_>,
-        branch: Option<Branch>,
-        trace: &mut dyn TraceSink,
-    ) -> Result<RunOutput, String> {
-        let mut output = self.run_branch(request, branch, trace)?;
-        if branch.is_none() && !self.suites.is_empty() {
+    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
+        let mut output = self.run_branch(request, None, trace)?;
+        if !self.suites.is_empty() {
             self.complete_suite_run(request, &mut output.outcome)?;
         }
         Ok(output)
+    }
+
+    fn execute_branch(&self, request: RunRequest<'_>, branch: Branch) -> Result<RunOutput, String> {
+        self.run_branch(request, Some(branch), &mut NoTrace)
     }
 
     fn list_tests(&self) -> Result<Vec<SuiteTest>, String> {
         self.suite_tests()
     }
 
-    fn explain_typed(
+    fn explain(
         &self,
-        request: DiagnosedRun<'_>,
+        request: ExplanationRequest<'_>,
         trace: &mut dyn TraceSink,
     ) -> Result<Option<Explanation>, String> {
         // A second run would start another debugger, or overwrite the copies of the files.
@@ -159,11 +156,11 @@ impl PlanExecutor for Cluster {
     }
 
     #[cfg(feature = "cluster-file")]
-    fn script_typed(&self, seed: u64, plan: &RunPlan) -> Option<String> {
+    fn script(&self, seed: u64, plan: &Plan) -> Option<String> {
         Some(crate::cluster::file::script::print(self, seed, plan))
     }
 
-    fn locate_request_typed(&self, seed: u64, plan: &RunPlan) -> Result<Vec<SourceFrame>, String> {
+    fn locate_request(&self, seed: u64, plan: &Plan) -> Result<Vec<SourceFrame>, String> {
         let request = JobRequest {
             seed: self.seed_of_draws(seed),
             plan: plan.clone(),
@@ -222,7 +219,7 @@ impl PlanExecutor for Cluster {
         (!is_timed).then_some(self.times.warm_up.as_nanos() as u64)
     }
 
-    fn shares_boot_typed(&self, one: &RunPlan, other: &RunPlan) -> bool {
+    fn shares_boot(&self, one: &Plan, other: &Plan) -> bool {
         self.boot_of(one) == self.boot_of(other)
     }
 
@@ -232,40 +229,5 @@ impl PlanExecutor for Cluster {
 
     fn machine_path_of(&self, on_node: &str) -> String {
         self.executables.on_machine(on_node.as_ref()).display().to_string()
-    }
-
-    // The released forms of the methods that take a plan.
-
-    fn execute(&self, request: RunRequest<'_>, trace: &mut dyn TraceSink) -> Result<RunOutput, String> {
-        PlanRun::of_released(request, |run| self.execute_typed(run, None, trace))
-    }
-
-    fn execute_branch(&self, request: RunRequest<'_>, branch: Branch) -> Result<RunOutput, String> {
-        PlanRun::of_released(request, |run| self.execute_typed(run, Some(branch), &mut NoTrace))
-    }
-
-    fn explain(
-        &self,
-        request: ExplanationRequest<'_>,
-        trace: &mut dyn TraceSink,
-    ) -> Result<Option<Explanation>, String> {
-        DiagnosedRun::of_released(request, |run| self.explain_typed(run, trace))
-    }
-
-    fn shares_boot(&self, one: &Plan, other: &Plan) -> bool {
-        self.shares_boot_typed(&RunPlan::of_released(one), &RunPlan::of_released(other))
-    }
-
-    fn list_drawn_faults(&self, seed: u64, plan: &Plan) -> Result<Option<Plan>, String> {
-        Ok(self.list_drawn_faults_typed(seed, &RunPlan::of_released(plan))?.as_ref().map(RunPlan::released))
-    }
-
-    fn locate_request(&self, seed: u64, plan: &Plan) -> Result<Vec<SourceFrame>, String> {
-        self.locate_request_typed(seed, &RunPlan::of_released(plan))
-    }
-
-    #[cfg(feature = "cluster-file")]
-    fn script(&self, seed: u64, plan: &Plan) -> Option<String> {
-        self.script_typed(seed, &RunPlan::of_released(plan))
     }
 }

@@ -14,10 +14,10 @@ use seedfast_campaign::duration::human;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::environment::calm_disk;
-use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::__private::PlanKey;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Fault, Nanos, Network};
+use seedfast_sim::{Fault, Nanos, Network, Plan};
 
 /// The time by which the run without faults may exceed the usual end.
 const LONGEST_OVERTIME: Nanos = 600 * SECOND;
@@ -70,9 +70,9 @@ impl Cluster {
     }
 
     /// Returns a plan with all of the work that a seed can draw, and the actions of operators, but no fault.
-    fn longest_calm_plan(&self) -> RunPlan {
+    fn longest_calm_plan(&self) -> Plan {
         let mut plan = self.draw_plan(BOOT_SEED, Default::default());
-        let schedule = plan.schedule_mut();
+        let schedule = &mut plan.schedule;
         let is_action = |strike: &PlannedStrike| matches!(strike.effect, StrikeEffect::Action { .. });
         schedule
             .faults
@@ -81,8 +81,7 @@ impl Cluster {
         schedule.disk = calm_disk();
         schedule.clocks.clear();
         schedule.end = schedule.end.saturating_add(LONGEST_OVERTIME);
-        plan.numbers_mut()
-            .extend(self.numbers.iter().map(|(name, range)| (PlanKey::named(name), *range.end())));
+        plan.workload.extend(self.numbers.iter().map(|(name, range)| (PlanKey::named(name), *range.end())));
         self.remove_drawn_faults(&mut plan);
         plan
     }

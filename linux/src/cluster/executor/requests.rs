@@ -8,10 +8,10 @@ use crate::job::messages::{JobQuery, JobRequest};
 use crate::kernel::{Kernel, ProgramRole};
 use seedfast_sim::__private::{
     Conversation, FAULT_AT_REQUEST, FailureIdentity, FailureRecord, NO_RECOVERY, NO_TIMEOUT, PlanKey,
-    RequestDeviation, RequestFault, RunActivity, RunPlan, SERVER_EXIT, TestEnding, TestExecution,
+    RequestDeviation, RequestFault, RunActivity, SERVER_EXIT, TestEnding, TestExecution,
 };
-use seedfast_sim::Scenario;
 use seedfast_sim::explanation::SourceFrame;
+use seedfast_sim::{Plan, Scenario};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -32,7 +32,7 @@ pub(super) fn seek(kernels: &[Rc<RefCell<Kernel>>], request: &JobRequest) {
 /// Adds the traffic of a run to its activity, and returns the stack of the request that was [sought](seek).
 pub(super) fn collect(
     kernels: &[Rc<RefCell<Kernel>>],
-    plan: &RunPlan,
+    plan: &Plan,
     activity: &mut RunActivity,
 ) -> Vec<SourceFrame> {
     let Some(log) = kernels[0].borrow().network_use().conversations.clone() else { return Vec::new() };
@@ -108,7 +108,7 @@ impl Cluster {
     /// Words the failures of a run by its fault at a request, if it had one, and adds those of an exit and a missing timeout.
     pub(super) fn attribute_to_request(
         &self,
-        plan: &RunPlan,
+        plan: &Plan,
         activity: &RunActivity,
         failures: &mut Vec<FailureRecord>,
     ) {

@@ -26,10 +26,10 @@ use crate::platform::sys_status::{abandon_after_panic, job_status};
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
 use seedfast_campaign::executor::MachineReads;
-use seedfast_sim::__private::{PlanRun, RunPlan, run_booted, run_plan, run_rest};
+use seedfast_sim::__private::{run_booted, run_plan, run_rest};
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{RunOutput, World};
+use seedfast_sim::{Plan, RunOutput, RunRequest, World};
 use std::any::Any;
 use std::cell::RefCell;
 use std::io::BufReader;
@@ -145,7 +145,7 @@ impl JobScenario for Cluster {
         })
     }
 
-    fn serve_requests(&self, stream: &JobStream, is_ready: Result<(), String>, boot: Option<&RunPlan>) {
+    fn serve_requests(&self, stream: &JobStream, is_ready: Result<(), String>, boot: Option<&Plan>) {
         match boot {
             Some(boot) => self.serve_booted(stream, is_ready, boot),
             None => self.serve(stream, &is_ready),
@@ -168,7 +168,7 @@ impl Cluster {
     }
 
     /// Boots, and then serves each request from a checkpoint. It returns only when the worker has closed the stream.
-    fn serve_booted(&self, stream: &JobStream, is_ready: Result<(), String>, boot: &RunPlan) {
+    fn serve_booted(&self, stream: &JobStream, is_ready: Result<(), String>, boot: &Plan) {
         sys_coverage::take();
         let mut world = World::new();
         let mut sink = JobSink::new(stream, &JobRequest { wants_trace: true, ..JobRequest::default() });
@@ -192,7 +192,7 @@ impl Cluster {
         &mut self,
         stream: &JobStream,
         is_ready: Result<(), String>,
-        boot: &RunPlan,
+        boot: &Plan,
     ) {
         sys_coverage::take();
         let mut world = World::new();
@@ -353,7 +353,8 @@ impl Cluster {
         requests::seek(&kernels, request);
         let plan = switches::for_world(&request.plan);
         let until = request.until.map(Instant::from_nanos);
-        let run = PlanRun { until, history: request.wants_history, ..PlanRun::whole(request.seed, &plan) };
+        let run =
+            RunRequest { until, history: request.wants_history, ..RunRequest::whole(request.seed, &plan) };
         let mut output = complete(world, run, request.branch, &mut *scene, sink);
         if job_status().has_kernel_panicked() {
             abandon_after_panic(
@@ -389,7 +390,7 @@ impl Cluster {
                 &kernels,
                 &output,
                 sink.kept.as_deref().unwrap_or_default(),
-                plan.schedule().end.max(output.outcome.sim_nanos),
+                plan.schedule.end.max(output.outcome.sim_nanos),
                 stop.unwrap_or_default(),
             );
             hindsight.stop = stop.and(step);

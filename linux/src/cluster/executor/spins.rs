@@ -6,7 +6,8 @@
 use crate::cluster::Cluster;
 use crate::job::messages::{JobRequest, JobResponse};
 use crate::kernel::settings::switches::CountingLoop;
-use seedfast_sim::__private::{BTreeMap, RunPlan};
+use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::Plan;
 use seedfast_sim::trace::{Memory, TraceSink};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -19,9 +20,9 @@ type RunEnding = (u128, i64);
 #[derive(Default)]
 pub(crate) struct KnownSpins {
     /// For each seed, the last plan that has used up the whole limit.
-    endings: Mutex<BTreeMap<u64, (RunPlan, RunEnding)>>,
+    endings: Mutex<BTreeMap<u64, (Plan, RunEnding)>>,
     /// For each seed, the last plan that had [loops](super::loops) which wait for another thread.
-    pub(super) loops: Mutex<BTreeMap<u64, (RunPlan, Vec<CountingLoop>)>>,
+    pub(super) loops: Mutex<BTreeMap<u64, (Plan, Vec<CountingLoop>)>>,
 }
 
 impl Cluster {

@@ -10,12 +10,10 @@ use crate::cluster::plan::nanos;
 use seedfast_campaign::__private::{FaultWording, TimeUnit, exact_down_to, without_units};
 use seedfast_campaign::duration::parse_duration;
 use seedfast_harness::sampler::environment::calm_disk;
-use seedfast_sim::__private::{
-    CommandReceiver, PlanKey, PlanNumbers, RunFault, RunPlan, RunSchedule, TimedFault, is_effect_name,
-};
+use seedfast_sim::__private::{CommandReceiver, PlanKey, PlanNumbers, is_effect_name, upgrade_faults};
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Network, Scenario};
+use seedfast_sim::{Fault, Nanos, Network, Plan, Scenario, Schedule, Timed};
 use serde_json::{Map, Value, json};
 use toml::de::DeValue;
 
@@ -64,18 +62,12 @@ pub(crate) struct FixedScript {
     end: Option<StepTime>,
     /// The numbers that differ from the usual ones, if it fixes them.
     numbers: Option<PlanNumbers>,
-    surroundings: RunSchedule,
-    entries: Vec<(StepTime, RunFault)>,
+    surroundings: Schedule,
+    entries: Vec<(StepTime, Fault)>,
 }
 
-fn calm_schedule(nodes: usize) -> RunSchedule {
-    RunSchedule {
-        nodes: nodes as u8,
-        end: 1,
-        network: Network::lan(),
-        disk: calm_disk(),
-        ..RunSchedule::default()
-    }
+fn calm_schedule(nodes: usize) -> Schedule {
+    Schedule { nodes: nodes as u8, end: 1, network: Network::lan(), disk: calm_disk(), ..Schedule::default() }
 }
 
 /// Returns the simplest numbers, with all instances.
@@ -92,26 +84,30 @@ fn usual_numbers(cluster: &Cluster) -> PlanNumbers {
 
 impl FixedScript {
     /// Returns the schedule of the steps that are entries, as they were written.
-    fn schedule(&self, cluster: &Cluster) -> RunSchedule {
-        let faults = self
-            .entries
-            .iter()
-            .map(|(at, fault)| TimedFault::new(at.in_run(cluster), fault.clone()))
-            .collect();
-        RunSchedule { faults, ..self.surroundings.clone() }
+    fn schedule(&self, cluster: &Cluster) -> Schedule {
+        let faults =
+            self.entries.iter().map(|(at, fault)| Timed::new(at.in_run(cluster), fault.clone())).collect();
+        Schedule { faults, ..self.surroundings.clone() }
+    }
+
+    /// Returns that schedule with its commands parsed, and with the limits that are steps of their own in their rules.
+    fn typed_schedule(&self, cluster: &Cluster) -> Schedule {
+        let mut schedule = self.schedule(cluster);
+        upgrade_faults(&mut schedule, CommandReceiver::Kernel);
+        schedule
     }
 
     fn check_triggers(&self, cluster: &Cluster) -> Result<(), String> {
         let mut schedule = self.schedule(cluster);
-        schedule.clone().without_released_forms(CommandReceiver::Kernel).check_detached_limits()?;
+        self.typed_schedule(cluster).check_detached_limits()?;
         // Rules whose limits are further steps were released without the other checks.
         schedule.faults.retain(|timed| timed.fault.triggers().is_none_or(|rule| rule.removed_limits == 0));
         schedule.end = self.end.unwrap_or(StepTime::InFaults(nanos(cluster.faults.duration))).in_run(cluster);
         schedule.check_triggers()
     }
 
-    pub(crate) fn apply(&self, cluster: &Cluster, plan: &mut RunPlan) {
-        let mut faults = std::mem::take(&mut plan.schedule_mut().faults);
+    pub(crate) fn apply(&self, cluster: &Cluster, plan: &mut Plan) {
+        let mut faults = std::mem::take(&mut plan.schedule.faults);
         faults.retain(|timed| match timed.fault.strike() {
             Some(PlannedStrike {
                 effect: StrikeEffect::Action { action: OperatorAction::Test(_), .. },
@@ -121,13 +117,13 @@ impl FixedScript {
             None => timed.fault == Fault::Heal && self.end.is_none(),
         });
         // Draws are keyed by the numbers of faults, so these keep their places.
-        faults.splice(0..0, self.schedule(cluster).without_released_forms(CommandReceiver::Kernel).faults);
-        let end = self.end.map_or(plan.schedule().end, |end| end.in_run(cluster));
-        *plan.schedule_mut() = RunSchedule { end, faults, ..self.surroundings.clone() };
+        faults.splice(0..0, self.typed_schedule(cluster).faults);
+        let end = self.end.map_or(plan.schedule.end, |end| end.in_run(cluster));
+        plan.schedule = Schedule { end, faults, ..self.surroundings.clone() };
         // An epilogue would drop the later steps.
         plan.remove(&PlanKey::OutlastClients);
         if let Some(numbers) = &self.numbers {
-            *plan.numbers_mut() = usual_numbers(cluster).into_iter().chain(numbers.clone()).collect_map();
+            plan.workload = usual_numbers(cluster).into_iter().chain(numbers.clone()).collect_map();
         }
     }
 }
@@ -165,8 +161,8 @@ pub(super) fn add(mut cluster: Cluster, table: TomlEntry<'_>) -> ParseResult<Clu
             key => {
                 let mut all = json!(script.surroundings);
                 all[key] = stored(entry, &hosts)?;
-                let all = without_units(&all, RunSchedule::each_time, parse_time)
-                    .map_err(|why| entry.mistake(why))?;
+                let all =
+                    without_units(&all, Schedule::each_time, parse_time).map_err(|why| entry.mistake(why))?;
                 script.surroundings =
                     serde_json::from_value(all).map_err(|why| entry.mistake(format!("`{key}`: {why}")))?;
             }
@@ -211,7 +207,7 @@ fn stored(entry: TomlEntry<'_>, hosts: &[String]) -> ParseResult<Value> {
     })
 }
 
-fn read_fault(step: TomlEntry<'_>, hosts: &[String]) -> ParseResult<RunFault> {
+fn read_fault(step: TomlEntry<'_>, hosts: &[String]) -> ParseResult<Fault> {
     let mut fields = fields_of(stored(step, hosts)?);
     fields.remove("at");
     if ["operator", "upgrade", "byzantine", "lie"].iter().any(|kind| fields["kind"] == *kind) {
@@ -223,7 +219,7 @@ fn read_fault(step: TomlEntry<'_>, hosts: &[String]) -> ParseResult<RunFault> {
         fields.insert("node".to_owned(), target["node"].clone());
     }
     let fields =
-        without_units(&fields.into(), RunFault::each_time, parse_time).map_err(|why| step.mistake(why))?;
+        without_units(&fields.into(), Fault::each_time, parse_time).map_err(|why| step.mistake(why))?;
     serde_json::from_value(fields).map_err(|why| step.mistake(format!("this step is not valid: {why}")))
 }
 
@@ -232,7 +228,7 @@ fn fields_of(table: Value) -> Map<String, Value> {
 }
 
 /// Returns the fields of the step that [`read_fault`] turns into this fault, or into one that does the same.
-fn step_of(fault: &RunFault) -> Value {
+fn step_of(fault: &Fault) -> Value {
     let Some(mut strike) = fault.strike().cloned() else { return json!(fault) };
     // Only a role and a moment need their rule.
     if strike.role.is_none() && strike.moment.is_none() {
@@ -242,7 +238,7 @@ fn step_of(fault: &RunFault) -> Value {
         }
     }
     let target = json!(fault.target());
-    let mut fields = fields_of(json!(RunFault::Strike(strike)));
+    let mut fields = fields_of(json!(Fault::Strike(strike)));
     fields.remove("node");
     fields.insert("target".to_owned(), target);
     fields.into()
@@ -280,7 +276,7 @@ fn written(field: &str, value: &Value, hosts: &[String]) -> String {
 }
 
 /// Returns the table with which a cluster runs exactly this seed and plan.
-pub(crate) fn print(cluster: &Cluster, seed: u64, plan: &RunPlan) -> String {
+pub(crate) fn print(cluster: &Cluster, seed: u64, plan: &Plan) -> String {
     let hosts = cluster.node_names();
     let time = |at: Nanos| match at.checked_sub(nanos(cluster.times.warm_up)) {
         Some(since) => json!(exact_time(since as i64)),
@@ -290,14 +286,14 @@ pub(crate) fn print(cluster: &Cluster, seed: u64, plan: &RunPlan) -> String {
     let number =
         |number: u64| if i64::try_from(number).is_ok() { json!(number) } else { json!(number.to_string()) };
     let mut lines = vec!["[script]".to_owned(), "steps = [".to_owned()];
-    let wording = FaultWording::new(cluster, plan.schedule());
-    for timed in &plan.schedule().faults {
+    let wording = FaultWording::new(cluster, &plan.schedule);
+    for timed in &plan.schedule.faults {
         let mut step = step_of(&timed.fault);
         step["at"] = time(timed.at);
         lines.push(format!("    {},  # {}", written("", &step, &hosts), wording.of_planned(&timed.fault)));
     }
-    lines.push(format!("]\nend = {}", time(plan.schedule().end)));
-    let [own, calm] = [plan.schedule(), &calm_schedule(hosts.len())].map(|schedule| json!(schedule));
+    lines.push(format!("]\nend = {}", time(plan.schedule.end)));
+    let [own, calm] = [&plan.schedule, &calm_schedule(hosts.len())].map(|schedule| json!(schedule));
     for key in keys_of("script").into_iter().filter(|key| *key != "end" && own[key] != calm[key]) {
         lines.push(format!("{key} = {}", written(key, &own[key], &hosts)));
     }

@@ -13,8 +13,7 @@ use crate::cluster::suites::heal_delay;
 use crate::kernel::ProgramRole;
 use seedfast_boundary::Instant;
 use seedfast_harness::sampler::{Draws, MILLI, SECOND};
-use seedfast_sim::__private::{RunFault, RunPlan, RunSchedule};
-use seedfast_sim::{Fault, Nanos};
+use seedfast_sim::{Fault, Nanos, Plan, Schedule};
 use std::cell::Cell;
 use std::ops::Range;
 
@@ -41,7 +40,7 @@ impl Cluster {
     }
 
     /// Makes the clock steps of the default rules smaller in most seeds. Those of named rules are strikes, and stay.
-    pub(crate) fn scale_clock_steps(&self, schedule: &mut RunSchedule, draws: &Draws) {
+    pub(crate) fn scale_clock_steps(&self, schedule: &mut Schedule, draws: &Draws) {
         if self.outer.is_some() || !self.has_final_checks() {
             return;
         }
@@ -50,7 +49,7 @@ impl Cluster {
             clock.wall_offset /= divisor;
         }
         for timed in &mut schedule.faults {
-            if let RunFault::Plain(Fault::Step { by, .. }) = &mut timed.fault {
+            if let Fault::Step { by, .. } = &mut timed.fault {
                 *by /= divisor;
             }
         }
@@ -86,10 +85,10 @@ pub(crate) struct RunHealing {
 }
 
 impl RunHealing {
-    pub(crate) fn new(cluster: &Cluster, plan: &RunPlan) -> Self {
+    pub(crate) fn new(cluster: &Cluster, plan: &Plan) -> Self {
         RunHealing {
             settle: cluster.settle_time(),
-            planned_end: plan.schedule().end,
+            planned_end: plan.schedule.end,
             delay: heal_delay(plan),
             healed: None,
             outage: 0..0,

@@ -6,18 +6,18 @@
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::{ProgramFault, RunPlan};
-use seedfast_sim::Fault;
+use seedfast_sim::__private::ProgramFault;
 use seedfast_sim::scope::ExplorationScope;
+use seedfast_sim::{Fault, Plan};
 
 impl Cluster {
     /// Returns the scope around a plan, whose drawn signals and kills it leaves out too.
-    pub(crate) fn scope_of(&self, plan: &RunPlan) -> ExplorationScope {
-        let mut scope = ExplorationScope::without_faults(plan.released());
+    pub(crate) fn scope_of(&self, plan: &Plan) -> ExplorationScope {
+        let mut scope = ExplorationScope::without_faults(plan.clone());
         // A kernel has one timer for all deadlines, so that an early one would only be a jump of the clock.
         let families = self.faults.families.iter().filter(|family| **family != FaultFamily::Clocks);
         scope.kinds = families.flat_map(FaultFamily::deviations).copied().collect();
-        scope.request_for_offers = Some(ProgramFault::OfferCrashPoints.timed(0, 0).released());
+        scope.request_for_offers = Some(ProgramFault::OfferCrashPoints.timed(0, 0));
         if self.crashes.spares_first_start {
             scope.window.start = self.times.warm_up.as_nanos().try_into().unwrap_or(u64::MAX);
         }
@@ -26,8 +26,7 @@ impl Cluster {
         let last = scope.window.end.saturating_sub(1);
         let faults = &mut scope.plan.schedule.faults;
         faults.retain(|timed| timed.fault == Fault::Heal);
-        faults
-            .splice(0..0, servers.map(|(_, node)| ProgramFault::LastCrashPoint.timed(last, node).released()));
+        faults.splice(0..0, servers.map(|(_, node)| ProgramFault::LastCrashPoint.timed(last, node)));
         scope
     }
 }

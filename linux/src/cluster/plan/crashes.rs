@@ -6,10 +6,10 @@ use crate::kernel::file_system::{CrashRules, FileSystem};
 use crate::platform::ProgramMain;
 use seedfast_harness::rules::FaultShape;
 use seedfast_harness::sampler::{Draw, Draws};
-use seedfast_sim::__private::{AimedCrash, BTreeMap, ProgramFault, RunFault, RunSchedule, TimedFault};
+use seedfast_sim::__private::{AimedCrash, BTreeMap, ProgramFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Loss, Schedule, Target};
+use seedfast_sim::{Fault, Loss, Schedule, Target, Timed};
 use std::process::Termination;
 
 /// The share of the seeds in which the files of the first boot are not durable when the faults begin.
@@ -39,25 +39,25 @@ fn crash_in_start(loss: Loss, is_for_next_start: bool, draw: &mut Draw) -> Progr
 }
 
 /// Draws the fault for a shape that falls within a call, or that the program can react to.
-pub(crate) fn kernel_fault(shape: FaultShape, target: Target, draw: &mut Draw) -> Option<RunFault> {
+pub(crate) fn kernel_fault(shape: FaultShape, target: Target, draw: &mut Draw) -> Option<Fault> {
     let loss = match shape {
-        FaultShape::Terminate => return Some(RunFault::Program(target, ProgramFault::Terminate)),
+        FaultShape::Terminate => return Some(Fault::Program { target, fault: ProgramFault::Terminate }),
         FaultShape::KillInWrite => Loss::Process,
         FaultShape::PowerLossInWrite => Loss::Power,
         _ => return None,
     };
     let most = draw.one_of(&[3, 6, 6, 16]);
-    Some(RunFault::Program(target, crash_in_write(loss, most, draw)))
+    Some(Fault::Program { target, fault: crash_in_write(loss, most, draw) })
 }
 
 /// Returns what is lost, if a fault is a crash of the default rules.
-pub(crate) fn loss_of(fault: &RunFault) -> Option<Loss> {
+pub(crate) fn loss_of(fault: &Fault) -> Option<Loss> {
     match fault {
-        RunFault::Strike(strike) if strike.rule.is_empty() => {
+        Fault::Strike(strike) if strike.rule.is_empty() => {
             matches!(strike.effect, StrikeEffect::Kill { .. }).then_some(Loss::Process)
         }
-        RunFault::Plain(Fault::Crash { loss, .. })
-        | RunFault::Program(_, ProgramFault::CrashInWrite(AimedCrash { loss, .. })) => Some(*loss),
+        Fault::Crash { loss, .. }
+        | Fault::Program { fault: ProgramFault::CrashInWrite(AimedCrash { loss, .. }), .. } => Some(*loss),
         _ => None,
     }
 }
@@ -132,7 +132,7 @@ impl Cluster {
                     0 => ProgramFault::Terminate,
                     _ => crash_in_write(Loss::Process, 6, draw),
                 };
-                commands.push(fault.timed(timed.at / 2, draw.one_of(&targets)).released());
+                commands.push(fault.timed(timed.at / 2, draw.one_of(&targets)));
             }
         }
         schedule.faults.splice(0..0, commands);
@@ -140,7 +140,7 @@ impl Cluster {
     }
 
     /// Draws the time from the end of a program to its restart, short enough for it to work between its crashes.
-    pub(crate) fn draw_restart_millis(&self, schedule: &RunSchedule, draw: &mut Draw) -> u64 {
+    pub(crate) fn draw_restart_millis(&self, schedule: &Schedule, draw: &mut Draw) -> u64 {
         // Triggers may crash it many times.
         if self.outer.is_none() && schedule.has_triggers() {
             return 10;
@@ -156,7 +156,7 @@ impl Cluster {
     /// Adds crashes in a first start and in recoveries, of the kinds that the schedule already has.
     pub(crate) fn add_crashes_in_starts(
         &self,
-        schedule: &mut RunSchedule,
+        schedule: &mut Schedule,
         has_unsynced_boot: bool,
         draws: &Draws,
     ) {
@@ -173,18 +173,18 @@ impl Cluster {
         let (mut draw, mut commands) = (draws.of("starts"), Vec::new());
         if draw.percent(FIRST_START_PERCENT) && has_unsynced_boot && !self.crashes.spares_first_start {
             let (_, target, loss) = draw.one_of(&crashes);
-            commands.push(TimedFault {
+            commands.push(Timed {
                 at: 1,
-                fault: RunFault::Program(target, crash_in_start(loss, false, &mut draw)),
+                fault: Fault::Program { target, fault: crash_in_start(loss, false, &mut draw) },
             });
         }
         let percent = draw.one_of(&RECOVERY_PERCENTS);
         for &(at, target, _) in &crashes {
             if draw.percent(percent) {
                 let (.., loss) = draw.one_of(&crashes);
-                commands.push(TimedFault {
+                commands.push(Timed {
                     at,
-                    fault: RunFault::Program(target, crash_in_start(loss, true, &mut draw)),
+                    fault: Fault::Program { target, fault: crash_in_start(loss, true, &mut draw) },
                 });
             }
         }

@@ -3,15 +3,14 @@
 use crate::cluster::Cluster;
 use crate::kernel::{NodeSetup, ProgramRole};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::RunSchedule;
-use seedfast_sim::{Atlas, Disk, Fault};
+use seedfast_sim::{Atlas, Disk, Fault, Schedule};
 use std::cell::Cell;
 
 /// The number of servers from which one is a minority.
 const SMALLEST_GROUP: usize = 3;
 
 /// Whether a schedule can change or hide what a disk has stored.
-pub(crate) fn has_damage(schedule: &RunSchedule) -> bool {
+pub(crate) fn has_damage(schedule: &Schedule) -> bool {
     let damages = |disk: &Disk| disk.lost_write > 0 || disk.misdirected > 0;
     damages(&schedule.disk)
         || schedule.has_fault(&|fault| match fault {

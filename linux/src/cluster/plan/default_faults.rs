@@ -13,10 +13,9 @@ use seedfast_harness::__private::{
 use seedfast_harness::rules::{FaultShape, HostKind};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draw, Draws, SECOND};
-use seedfast_sim::__private::{RunSchedule, TimedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Nanos};
+use seedfast_sim::{Fault, Nanos, Schedule, Timed};
 use std::time::Duration;
 
 /// The shares of the seeds with resets, and with slow threads.
@@ -99,7 +98,7 @@ impl Cluster {
 
     pub(crate) fn add_default_faults(
         &self,
-        schedule: &mut RunSchedule,
+        schedule: &mut Schedule,
         surface: RuleSurface<'_>,
         seed: u64,
         draws: &Draws,
@@ -130,7 +129,7 @@ impl Cluster {
         schedule.faults.shared_sort_by_key(|timed| timed.at);
     }
 
-    fn add_resets(&self, schedule: &mut RunSchedule, surface: &RuleSurface<'_>, draw: &mut Draw) {
+    fn add_resets(&self, schedule: &mut Schedule, surface: &RuleSurface<'_>, draw: &mut Draw) {
         let targets = default_targets(surface, FaultShape::Reset, HostKind::Server, &RESET_FAMILIES);
         let is_possible = self.default_faults.has_resets && !targets.is_empty() && surface.hosts.len() > 1;
         let is_for_suite = !self.suites.is_empty();
@@ -144,12 +143,12 @@ impl Cluster {
             if is_for_suite && let StrikeEffect::Reset { skip, .. } = &mut strike.effect {
                 *skip = 0;
             }
-            (!is_quiet(schedule, at)).then(|| TimedFault::new(at, strike))
+            (!is_quiet(schedule, at)).then(|| Timed::new(at, strike))
         }));
         schedule.faults.extend(resets);
     }
 
-    fn add_slow_threads(&self, schedule: &mut RunSchedule, surface: &RuleSurface<'_>, draw: &mut Draw) {
+    fn add_slow_threads(&self, schedule: &mut Schedule, surface: &RuleSurface<'_>, draw: &mut Draw) {
         let tests = default_targets(surface, FaultShape::SlowThreads, HostKind::Test, &[FaultFamily::Pauses]);
         if !self.default_faults.has_slow_threads || tests.is_empty() || !draw.percent(SLOW_PERCENT) {
             return;
@@ -161,7 +160,7 @@ impl Cluster {
         schedule.end += end - window.end;
         for node in tests {
             let strike = default_strike(surface, FaultShape::SlowThreads, node, end - window.start, draw);
-            schedule.faults.extend(strike.map(|strike| TimedFault::new(window.start, strike)));
+            schedule.faults.extend(strike.map(|strike| Timed::new(window.start, strike)));
         }
     }
 
@@ -184,7 +183,7 @@ impl Cluster {
         self.programs.iter().any(is_reliant) || self.has_operators() || limits.iter().any(Option::is_some)
     }
 
-    fn draw_outage(&self, surface: &RuleSurface<'_>, draw: &mut Draw) -> Option<TimedFault> {
+    fn draw_outage(&self, surface: &RuleSurface<'_>, draw: &mut Draw) -> Option<Timed> {
         let targets_of =
             |shape: FaultShape| default_targets(surface, shape, HostKind::Server, &[shape.family()]);
         let possible = OUTAGES.into_iter().filter(|(shape, _)| {
@@ -229,6 +228,6 @@ impl Cluster {
             strike = replica_cut(surface, group, &[draw.one_of(group)], lasts, draw);
         }
         strike.delays_heal = true;
-        Some(TimedFault::new(at, strike))
+        Some(Timed::new(at, strike))
     }
 }

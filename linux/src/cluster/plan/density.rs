@@ -13,10 +13,9 @@ use seedfast_harness::rules::FaultShape::{
 use seedfast_harness::rules::HostKind;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
-use seedfast_sim::__private::{RunFault, RunSchedule, TimedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Network, Target};
+use seedfast_sim::{Fault, Network, Schedule, Target, Timed};
 use std::collections::BTreeMap;
 
 /// What a seed may spend on restarts.
@@ -90,12 +89,12 @@ fn rotated<T>(mut items: Vec<T>, draw: &mut Draw) -> Vec<T> {
     items
 }
 
-fn is_crash(fault: &RunFault) -> bool {
+fn is_crash(fault: &Fault) -> bool {
     loss_of(fault).is_some()
 }
 
-fn is_disk_error(fault: &RunFault) -> bool {
-    matches!(fault.plain(), Some(Fault::FailWrite { .. } | Fault::FailSync { .. } | Fault::DiskFull { .. }))
+fn is_disk_error(fault: &Fault) -> bool {
+    matches!(fault, Fault::FailWrite { .. } | Fault::FailSync { .. } | Fault::DiskFull { .. })
 }
 
 /// Removes the faults of one kind beyond the number that each node is allowed. Other nodes keep all of theirs.
@@ -103,8 +102,8 @@ fn is_disk_error(fault: &RunFault) -> bool {
 /// Those that remain follow each other from a drawn one on, so that crashes still overlap and meet recoveries. Faults of
 /// one instant, such as a blackout, are kept or removed together.
 fn thin(
-    schedule: &mut RunSchedule,
-    is_kind: fn(&RunFault) -> bool,
+    schedule: &mut Schedule,
+    is_kind: fn(&Fault) -> bool,
     mut allowed: BTreeMap<u8, u64>,
     draw: &mut Draw,
 ) {
@@ -135,7 +134,7 @@ impl Cluster {
     /// Replaces the default faults of a light seed, and returns whether it is one.
     pub(crate) fn lighten(
         &self,
-        schedule: &mut RunSchedule,
+        schedule: &mut Schedule,
         surface: &RuleSurface<'_>,
         seed: u64,
         draws: &Draws,
@@ -175,7 +174,7 @@ impl Cluster {
         light: LightFaults,
         surface: &RuleSurface<'_>,
         draw: &mut Draw,
-    ) -> Vec<TimedFault> {
+    ) -> Vec<Timed> {
         let targets_of =
             |shape: FaultShape| default_targets(surface, shape, HostKind::Server, &[shape.family()]);
         let mut shapes = rotated(light.shapes().to_vec(), draw);
@@ -204,7 +203,7 @@ impl Cluster {
                 offset >>= draw.between(0, MAX_HALVINGS);
             }
             let strike = default_strike(surface, shape, node, lasts.max(MILLI), draw)?;
-            Some(TimedFault { at: window.start + index * part + offset, fault: plain_fault(strike) })
+            Some(Timed { at: window.start + index * part + offset, fault: plain_fault(strike) })
         }))
     }
 
@@ -216,7 +215,7 @@ impl Cluster {
     }
 
     /// Removes the default faults whose restarts exceed the seed's budget. Those of rules and scripts stay.
-    pub(crate) fn limit_restarts(&self, schedule: &mut RunSchedule, seed: u64, draws: &Draws) {
+    pub(crate) fn limit_restarts(&self, schedule: &mut Schedule, seed: u64, draws: &Draws) {
         if !self.varies_density() || seed % UNLIMITED_PERIOD == UNLIMITED_PLACE {
             return;
         }
@@ -237,7 +236,7 @@ impl Cluster {
 }
 
 /// Returns a strike in the form that the default rules give it, by which crashes are recognised.
-fn plain_fault(strike: PlannedStrike) -> RunFault {
+fn plain_fault(strike: PlannedStrike) -> Fault {
     match &strike.effect.parts()[..] {
         [only] => only.clone(),
         _ => strike.into(),

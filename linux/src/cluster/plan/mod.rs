@@ -26,11 +26,10 @@ use crate::kernel::{
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
-use seedfast_sim::__private::{CommandReceiver, PlanKey, RunPlan, RunSchedule, named_numbers, typed_numbers};
-use seedfast_sim::KnownFailures;
+use seedfast_sim::__private::{PlanKey, PlanNumbers};
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::{Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
-use std::collections::{BTreeMap, BTreeSet};
+use seedfast_sim::{KnownFailures, Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -94,7 +93,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn check(&self, plan: &RunPlan) -> Result<(), String> {
+    fn check(&self, plan: &Plan) -> Result<(), String> {
         self.check_names()?;
         self.check_order()?;
         self.check_disks()?;
@@ -102,9 +101,7 @@ impl Cluster {
         self.check_workloads()?;
         self.check_suites()?;
         let nodes = self.nodes().count();
-        if usize::from(plan.schedule().nodes) != nodes
-            || (plan.schedule().clients != 0 && self.outer.is_none())
-        {
+        if usize::from(plan.schedule.nodes) != nodes || (plan.schedule.clients != 0 && self.outer.is_none()) {
             return Err(format!(
                 "the schedule needs {nodes} nodes and no client endpoints, like the cluster"
             ));
@@ -118,7 +115,7 @@ impl Cluster {
 
     fn node_setup(
         &self,
-        plan: &RunPlan,
+        plan: &Plan,
         node: u8,
         program: &ProgramSpec,
         instance: u8,
@@ -158,7 +155,7 @@ impl Cluster {
         environment
             .extend(program.image_environment().iter().map(|(name, value)| (name.as_str(), value.clone())));
         environment.extend(
-            self.numbers.iter().map(|(name, _)| (*name, plan.numbers()[&PlanKey::named(name)].to_string())),
+            self.numbers.iter().map(|(name, _)| (*name, plan.workload[&PlanKey::named(name)].to_string())),
         );
         environment.extend(program.environment.iter().map(|(name, value)| (name.as_str(), expand(value))));
         // Some programs behave differently whenever this variable exists, so a test has to be able to remove it.
@@ -204,7 +201,7 @@ impl Cluster {
             }
             _ => behind_entrypoint(arguments),
         };
-        let is_present = u64::from(instance) < plan.numbers()[&instances_key(program)];
+        let is_present = u64::from(instance) < plan.workload[&instances_key(program)];
         let audit = self.crashes.audits.get(program.name).filter(|_| is_present);
         let absolute = |path: &String| program.directory().join(path).display().to_string();
         Ok(NodeSetup {
@@ -232,7 +229,7 @@ impl Cluster {
     /// Returns the scene of a plan, with the parts that are examined after the run.
     pub(crate) fn prepared_run(
         &self,
-        plan: &RunPlan,
+        plan: &Plan,
         seed: u64,
         variant: RunVariant<'_>,
     ) -> Result<PreparedRun, String> {
@@ -245,18 +242,17 @@ impl Cluster {
             return Err("`boot_once` cannot be combined with `as_nodes_of`: remove one of them".into());
         }
         let ranges = self.ranges();
-        let (own, other) =
-            plan.numbers().clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
-        let with = |numbers| RunPlan::new(plan.schedule().clone(), numbers);
+        let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
+        let with = |numbers| Plan::new(plan.schedule.clone(), numbers);
         let (programs, scene) =
-            (self.program_scene(&with(own), seed, variant)?, outer.scenario.scene_typed(&with(other), seed)?);
+            (self.program_scene(&with(own), seed, variant)?, outer.scenario.scene(&with(other), seed)?);
         let (progress, kernels) = (programs.progress.clone(), programs.kernels.clone());
         Ok((Box::new(ProgramsAsNodes::new(programs, scene, outer.device)), progress, kernels))
     }
 
     pub(crate) fn program_scene(
         &self,
-        plan: &RunPlan,
+        plan: &Plan,
         seed: u64,
         variant: RunVariant<'_>,
     ) -> Result<ProgramScene, String> {
@@ -281,7 +277,7 @@ impl Cluster {
                 machine_paths: self.visible_paths()?,
                 stated_paths: self.stated_paths()?,
                 root_certificates: self.root_certificates.clone(),
-                has_write_back: plan.numbers()[&PlanKey::WriteBack] > 0,
+                has_write_back: plan.workload[&PlanKey::WriteBack] > 0,
                 has_durable_boot: self
                     .crashes
                     .durable_boot
@@ -296,7 +292,7 @@ impl Cluster {
                 needs_test_driver: self.has_test_driver(plan),
                 judge_delay: if self.has_clients() { 0 } else { self.recovery_time() },
                 warm_up: variant.boot_limit.unwrap_or(nanos(self.times.warm_up)),
-                restart_delay: plan.numbers()[&PlanKey::RestartMillis] * MILLI,
+                restart_delay: plan.workload[&PlanKey::RestartMillis] * MILLI,
                 // No longer than a drawn delay, and short enough for a crash loop to show before the run ends.
                 longest_backoff: (1_000 * MILLI).min(self.recovery_time() / 8),
                 overtime: variant.overtime,
@@ -307,9 +303,9 @@ impl Cluster {
             },
             starts: variant.starts,
             logs_starts: std::env::var_os("SEEDFAST_LOG_STARTS").is_some(),
-            request_faults: crate::cluster::spec::network::request_faults(plan.schedule())?,
-            calendar: self.calendar(plan.schedule())?,
-            network: self.network_settings(plan.numbers()[&PlanKey::SplitPercent]),
+            request_faults: crate::cluster::spec::network::request_faults(&plan.schedule)?,
+            calendar: self.calendar(&plan.schedule)?,
+            network: self.network_settings(plan.workload[&PlanKey::SplitPercent]),
             switches: SwitchPlan {
                 loops: variant.loops.to_vec(),
                 is_recorded: variant.records_switches,
@@ -326,18 +322,15 @@ impl Cluster {
         Ok(scene)
     }
 
-    pub(super) fn draw_plan(&self, seed: u64, tests: DrawnTests) -> RunPlan {
+    pub(super) fn draw_plan(&self, seed: u64, tests: DrawnTests) -> Plan {
         let draws = Draws::new("cluster", seed);
         let mut surface = self.fault_surface();
         let mut draw = draws.of("programs");
         let (mut schedule, mut workload) = match &self.outer {
             Some(outer) => {
                 let mut plan = outer.scenario.plan(seed);
-                self.add_kills(&mut plan.schedule, &mut draw);
-                (
-                    RunSchedule::of_released(&plan.schedule, CommandReceiver::Kernel),
-                    typed_numbers(&plan.workload),
-                )
+                plan.schedule.edit(|schedule| self.add_kills(schedule, &mut draw));
+                (plan.schedule, plan.workload)
             }
             None => (tests.schedule(&mut surface, &draws), tests.numbers),
         };
@@ -374,7 +367,7 @@ impl Cluster {
             let span = (range.end() - range.start()).min(u64::MAX - 1);
             workload.insert(PlanKey::named(name), range.start() + draws.of(name).between(0, span));
         }
-        self.with_operators(RunPlan::new(schedule, workload), seed, &draws)
+        self.with_operators(Plan::new(schedule, workload), seed, &draws)
     }
 }
 
@@ -390,10 +383,6 @@ impl Scenario for Cluster {
     }
 
     fn plan(&self, seed: u64) -> Plan {
-        self.plan_typed(seed).released()
-    }
-
-    fn plan_typed(&self, seed: u64) -> RunPlan {
         self.draw_plan(seed, self.draw_suite_tests(seed))
     }
 
@@ -410,15 +399,15 @@ impl Scenario for Cluster {
         if !self.suites.is_empty() {
             return self.suite_scope(seed);
         }
-        let mut plan = self.plan_typed(seed);
+        let mut plan = self.plan(seed);
         self.remove_drawn_faults(&mut plan);
         // An exploration has to reach every state that a crash can leave.
         plan.set(PlanKey::UnsyncedBoot, (self.crashes.durable_boot != Some(true)).into());
         self.scope_of(&plan)
     }
 
-    fn calm(&self) -> BTreeMap<String, u64> {
-        named_numbers(&self.calm_numbers())
+    fn calm(&self) -> PlanNumbers {
+        self.calm_numbers()
     }
 
     fn probes(&self) -> Vec<Probe> {
@@ -440,10 +429,6 @@ impl Scenario for Cluster {
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
-        self.scene_typed(&RunPlan::of_released(plan), seed)
-    }
-
-    fn scene_typed(&self, plan: &RunPlan, seed: u64) -> Result<Box<dyn Scene>, String> {
         Ok(self.prepared_run(plan, seed, RunVariant::default())?.0)
     }
 }

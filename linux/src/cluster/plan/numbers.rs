@@ -3,7 +3,8 @@
 use super::instances_key;
 use crate::cluster::Cluster;
 use crate::kernel::settings::switches::REACHES_WAKES;
-use seedfast_sim::__private::{PlanKey, PlanNumbers, RunPlan, typed_numbers};
+use seedfast_sim::__private::{PlanKey, PlanNumbers};
+use seedfast_sim::Plan;
 use seedfast_sim::sorting::CollectTree;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -34,12 +35,12 @@ impl Cluster {
     pub(crate) fn calm_numbers(&self) -> PlanNumbers {
         let mut calm = self.ranges().into_iter().map(|(key, range)| (key, *range.start())).collect_map();
         calm.insert(PlanKey::RestartMillis, 100);
-        calm.extend(self.outer.iter().flat_map(|outer| typed_numbers(&outer.scenario.calm())));
+        calm.extend(self.outer.iter().flat_map(|outer| outer.scenario.calm()));
         calm
     }
 
     /// Sets the numbers of a plan that stand for faults to their usual values.
-    pub(crate) fn remove_drawn_faults(&self, plan: &mut RunPlan) {
+    pub(crate) fn remove_drawn_faults(&self, plan: &mut Plan) {
         let calm = [
             (PlanKey::PreemptPercent, 0),
             (PlanKey::PreemptReach, 0),
@@ -47,13 +48,13 @@ impl Cluster {
             (PlanKey::SplitPercent, 0),
             (PlanKey::WriteBack, 1),
         ];
-        plan.numbers_mut().extend(calm);
+        plan.workload.extend(calm);
         plan.remove(&PlanKey::OutlastClients);
     }
 
-    pub(super) fn check_numbers(&self, plan: &RunPlan) -> Result<(), String> {
+    pub(super) fn check_numbers(&self, plan: &Plan) -> Result<(), String> {
         let ranges = self.ranges();
-        if let Some(name) = plan.numbers().keys().find(|name| {
+        if let Some(name) = plan.workload.keys().find(|name| {
             !ranges.contains_key(*name)
                 && ![PlanKey::BootBeforeDamage, PlanKey::RecordTraffic].contains(name)
                 && !PlanKey::CHECKPOINT_TIMES.contains(name)
@@ -62,7 +63,7 @@ impl Cluster {
             return Err(format!("the cluster has no number `{name}`"));
         }
         match ranges.iter().find(|(name, range)| {
-            !plan.numbers().get(*name).map_or(
+            !plan.workload.get(*name).map_or(
                 [
                     PlanKey::PreemptPercent,
                     PlanKey::PreemptReach,

@@ -14,12 +14,10 @@ use seedfast_harness::__private::{RuleSurface, add_rule_evidence, strike_tracker
 use seedfast_harness::judges::LogLine;
 use seedfast_harness::rules::{FaultHost, FaultRole, FaultRule, HostKind, StrikeTracker};
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::{
-    AwaitedEvent, FaultDescription, KernelNotice, NOTICE, ProgramFault, RunFault, RunSchedule,
-};
+use seedfast_sim::__private::{AwaitedEvent, FaultDescription, KernelNotice, NOTICE, ProgramFault};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Scenario, Seen};
+use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Seen};
 use std::collections::BTreeMap;
 
 impl Cluster {
@@ -73,11 +71,7 @@ pub(crate) struct RunSteering {
 }
 
 impl RunSteering {
-    pub(crate) fn new(
-        cluster: &Cluster,
-        nodes: &[NodeSetup],
-        schedule: &RunSchedule,
-    ) -> Result<Self, String> {
+    pub(crate) fn new(cluster: &Cluster, nodes: &[NodeSetup], schedule: &Schedule) -> Result<Self, String> {
         let clients = nodes.iter().filter(|setup| setup.role == ProgramRole::Client);
         Ok(RunSteering {
             quiet: RequestedQuiet::default(),
@@ -137,12 +131,10 @@ impl RunSteering {
     pub(crate) fn evidence(&self, progress: &ClusterProgress, evidence: &mut Evidence) {
         let board = &progress.strikes;
         add_rule_evidence(&self.tracker, evidence, &|node, fault| match fault {
-            RunFault::Program(_, ProgramFault::CrashInWrite(_)) => {
+            Fault::Program { fault: ProgramFault::CrashInWrite(_), .. } => {
                 board.crashed_in_calls.get().contains(node)
             }
-            RunFault::Plain(Fault::FailSync { .. } | Fault::FailWrite { .. }) => {
-                board.failed_disks.get().contains(node)
-            }
+            Fault::FailSync { .. } | Fault::FailWrite { .. } => board.failed_disks.get().contains(node),
             _ => self.damage.has_struck(node),
         });
     }

@@ -4,8 +4,8 @@ use crate::cluster::Cluster;
 use crate::kernel::settings::crashes::CrashPointPlan;
 use crate::kernel::settings::switches::{REACHES_WAKES, SwitchPlan};
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::__private::{CommandReceiver, PlanKey, ProgramFault, RunPlan, TimedFault, command_mistake};
-use seedfast_sim::Target;
+use seedfast_sim::__private::{CommandReceiver, PlanKey, ProgramFault, command_mistake};
+use seedfast_sim::{Plan, Target, Timed};
 use std::borrow::Cow;
 
 const PERCENTS: [u64; 6] = [0, 25, 35, 50, 70, 100];
@@ -43,7 +43,7 @@ impl Cluster {
     }
 
     /// Returns the faults that the kernels read from a plan themselves.
-    pub(crate) fn placed_faults(&self, plan: &RunPlan) -> Result<(SwitchPlan, CrashPointPlan), String> {
+    pub(crate) fn placed_faults(&self, plan: &Plan) -> Result<(SwitchPlan, CrashPointPlan), String> {
         let stepped =
             self.nodes().zip(0..).filter(|((program, _), _)| self.stepped_programs.contains(&program.name));
         let mut switches = SwitchPlan {
@@ -53,14 +53,12 @@ impl Cluster {
             ..SwitchPlan::default()
         };
         let mut points = CrashPointPlan::default();
-        for TimedFault { at, fault } in &plan.schedule().faults {
+        for Timed { at, fault } in &plan.schedule.faults {
             let node = match fault.target() {
-                Some(Target::Node(node)) if *at == 0 && node < plan.schedule().nodes => Some(node),
+                Some(Target::Node(node)) if *at == 0 && node < plan.schedule.nodes => Some(node),
                 _ => None,
             };
-            if let Some(advice) =
-                fault.plain().and_then(|plain| command_mistake(plain, CommandReceiver::Kernel))
-            {
+            if let Some(advice) = command_mistake(fault, CommandReceiver::Kernel) {
                 return Err(format!("cannot {fault}: {advice}"));
             }
             let Some(placed) = fault.program().filter(|own| own.is_placed()) else { continue };
@@ -81,11 +79,11 @@ impl Cluster {
 
 /// Returns a plan without its listed switches and crash points, which the kernels read themselves. As inputs they would cause turns that
 /// a run with the same switches, drawn, does not have.
-pub(crate) fn for_world(plan: &RunPlan) -> Cow<'_, RunPlan> {
-    let is_listed = |timed: &TimedFault| timed.fault.is_placed();
-    if plan.schedule().faults.iter().any(is_listed) {
+pub(crate) fn for_world(plan: &Plan) -> Cow<'_, Plan> {
+    let is_listed = |timed: &Timed| timed.fault.is_placed();
+    if plan.schedule.faults.iter().any(is_listed) {
         let mut plan = plan.clone();
-        plan.schedule_mut().faults.retain(|timed| !is_listed(timed));
+        plan.schedule.faults.retain(|timed| !is_listed(timed));
         Cow::Owned(plan)
     } else {
         Cow::Borrowed(plan)
@@ -94,12 +92,12 @@ pub(crate) fn for_world(plan: &RunPlan) -> Cow<'_, RunPlan> {
 
 /// Returns the plan that lists exactly these switches and draws none. They come last, so that the other faults keep
 /// their numbers.
-pub(crate) fn with_listed(plan: &RunPlan, switches: Vec<TimedFault>) -> RunPlan {
+pub(crate) fn with_listed(plan: &Plan, switches: Vec<Timed>) -> Plan {
     let mut plan = plan.clone();
-    plan.numbers_mut().entry(PlanKey::PreemptPercent).and_modify(|percent| *percent = 0);
-    plan.schedule_mut()
+    plan.workload.entry(PlanKey::PreemptPercent).and_modify(|percent| *percent = 0);
+    plan.schedule
         .faults
         .retain(|timed| !matches!(timed.fault.program(), Some(ProgramFault::Preemption { .. })));
-    plan.schedule_mut().faults.extend(switches);
+    plan.schedule.faults.extend(switches);
     plan
 }

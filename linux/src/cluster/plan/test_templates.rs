@@ -9,9 +9,9 @@ use crate::kernel::{ANTITHESIS_PATH, NodeSetup, ProgramRole, ReadySign};
 use crate::platform::{FileContents, ProgramMain};
 use seedfast_boundary::NodeId;
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::__private::PlanKey;
 use seedfast_sim::strike::OperatorAction;
-use seedfast_sim::{Nanos, Seen};
+use seedfast_sim::{Nanos, Plan, Seen};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -65,16 +65,13 @@ impl TestCatalogue {
         self.templates.values().flatten()
     }
 
-    fn opening(&self, plan: &RunPlan) -> Option<&(String, Option<TestCommand>)> {
+    fn opening(&self, plan: &Plan) -> Option<&(String, Option<TestCommand>)> {
         self.openings.get(plan.get(&PlanKey::TestTemplate)?.checked_sub(1)? as usize)
     }
 
     /// Returns the opening with which a plan boots. Those without a `first_` command share 0.
-    pub(crate) fn boot_number(&self, plan: &RunPlan) -> Option<(PlanKey, u64)> {
-        self.opening(plan)?
-            .1
-            .as_ref()
-            .map(|_| (PlanKey::TestTemplate, plan.numbers()[&PlanKey::TestTemplate]))
+    pub(crate) fn boot_number(&self, plan: &Plan) -> Option<(PlanKey, u64)> {
+        self.opening(plan)?.1.as_ref().map(|_| (PlanKey::TestTemplate, plan.workload[&PlanKey::TestTemplate]))
     }
 }
 
@@ -156,7 +153,7 @@ impl Cluster {
             && nodes.any(|((program, _), other)| program.role == ProgramRole::Server && !is_such(other))
     }
 
-    pub(crate) fn draw_tests(&self, plan: &mut RunPlan, seed: u64, draws: &Draws) {
+    pub(crate) fn draw_tests(&self, plan: &mut Plan, seed: u64, draws: &Draws) {
         let tests = self.tests();
         let Some(opening) = (seed / SEEDS_OF_OPENING).checked_rem(tests.openings.len() as u64) else {
             return;
@@ -200,10 +197,10 @@ impl Cluster {
         let strikes = requests
             .into_iter()
             .map(|(at, command)| action_at(at, command.node, OperatorAction::Test(command.name.clone())));
-        plan.schedule_mut().faults.splice(0..0, strikes);
+        plan.schedule.faults.splice(0..0, strikes);
     }
 
-    pub(crate) fn composer(&self, plan: &RunPlan, nodes: &[NodeSetup]) -> TestComposer {
+    pub(crate) fn composer(&self, plan: &Plan, nodes: &[NodeSetup]) -> TestComposer {
         let tests = self.tests();
         let servers = nodes.iter().filter(|setup| {
             setup.role.is_in_boot() && setup.launch.is_some() && !setup.lifecycle.policy.is_standby
@@ -220,7 +217,7 @@ impl Cluster {
     }
 
     /// Whether the template that a plan has chosen has a driver.
-    pub(crate) fn has_test_driver(&self, plan: &RunPlan) -> bool {
+    pub(crate) fn has_test_driver(&self, plan: &Plan) -> bool {
         let tests = self.tests();
         tests.opening(plan).is_some_and(|(template, _)| {
             tests.templates[template].iter().any(|command| command.kind.is_driver())

@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, ProgramSpec};
 use seedfast_harness::__private::{RuleSurface, SEED_CYCLE, triggered_schedule};
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::__private::RunSchedule;
+use seedfast_sim::Schedule;
 
 /// The places of these seeds within two cycles. The first cycle has none, so that it has all other kinds of plans.
 const CRASH_PLACES: [u64; 2] = [SEED_CYCLE + 2, SEED_CYCLE + 3];
@@ -15,7 +15,7 @@ impl Cluster {
     /// Replaces the default faults by triggers if the seed is due for them, and returns whether it did.
     pub(super) fn replace_by_triggers(
         &self,
-        schedule: &mut RunSchedule,
+        schedule: &mut Schedule,
         surface: &RuleSurface<'_>,
         seed: u64,
         draws: &Draws,

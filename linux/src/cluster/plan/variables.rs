@@ -5,7 +5,8 @@ use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::container::NodeContainer;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, WORKING_DIRECTORY};
 use crate::platform::ProgramMain;
-use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::__private::PlanKey;
+use seedfast_sim::Plan;
 use std::collections::BTreeMap;
 
 impl Cluster {
@@ -19,7 +20,7 @@ impl Cluster {
 impl ProgramSpec {
     pub(super) fn default_variables(
         &self,
-        plan: &RunPlan,
+        plan: &Plan,
         instance: u8,
         host: &str,
         container: &NodeContainer,

@@ -15,11 +15,9 @@ use crate::platform::{ProgramMain, leave_nodes};
 use seedfast_boundary::Instant;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::{
-    PlanKey, PlanRun, RunPlan, RunSchedule, TimedFault, begin_boot, continue_boot, wake_all_nodes,
-};
+use seedfast_sim::__private::{PlanKey, begin_boot, continue_boot, wake_all_nodes};
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Fault, Nanos, Network, Target, World};
+use seedfast_sim::{Fault, Nanos, Network, Plan, RunRequest, Schedule, Target, Timed, World};
 
 pub(crate) const BOOT_SEED: u64 = 0;
 
@@ -34,7 +32,7 @@ impl Cluster {
     }
 
     /// Turns what a schedule has drawn for the whole run into faults that begin after the boot.
-    pub(crate) fn spare_boot(&self, schedule: &mut RunSchedule) {
+    pub(crate) fn spare_boot(&self, schedule: &mut Schedule) {
         let (at, lasts, mut faults) = (nanos(self.times.warm_up), nanos(self.faults.duration), Vec::new());
         let network = std::mem::replace(&mut schedule.network, Network::lan());
         let disk = std::mem::replace(&mut schedule.disk, calm_disk());
@@ -52,19 +50,19 @@ impl Cluster {
             ]);
         }
         schedule.faults.retain(|timed| timed.at >= at);
-        schedule.faults.splice(0..0, faults.into_iter().map(|fault| TimedFault::new(at, fault)));
+        schedule.faults.splice(0..0, faults.into_iter().map(|fault| Timed::new(at, fault)));
     }
 
     /// Returns the plan of the boot with which a plan begins. All drawn plans have the same; a shrunk one may not.
-    pub(crate) fn boot_of(&self, plan: &RunPlan) -> Option<RunPlan> {
+    pub(crate) fn boot_of(&self, plan: &Plan) -> Option<Plan> {
         let mut boot = self.times.boots_once.then(|| self.calm_start_of(plan))?;
         if self.faults.families.contains(&FaultFamily::DiskDamage)
             || self.faults.book.damages_devices()
-            || has_damage(plan.schedule())
+            || has_damage(&plan.schedule)
         {
             boot.set(PlanKey::BootBeforeDamage, 1);
         }
-        boot.numbers_mut().extend(self.tests().boot_number(plan));
+        boot.workload.extend(self.tests().boot_number(plan));
         // All runs of a suite share one boot, and a connection can be decoded only from its beginning.
         if !self.suites.is_empty() || plan.get(&PlanKey::RecordTraffic) == Some(1) {
             boot.set(PlanKey::RecordTraffic, 1);
@@ -73,14 +71,14 @@ impl Cluster {
     }
 
     /// Returns a plan for the same instances, without faults and with the simplest numbers.
-    pub(crate) fn calm_start_of(&self, plan: &RunPlan) -> RunPlan {
+    pub(crate) fn calm_start_of(&self, plan: &Plan) -> Plan {
         let mut workload = self.calm_numbers();
-        workload.retain(|name, _| *name != PlanKey::NamedTimeZone || plan.numbers().contains_key(name));
+        workload.retain(|name, _| *name != PlanKey::NamedTimeZone || plan.workload.contains_key(name));
         workload.extend(
-            plan.numbers().clone().into_iter().filter(|(name, _)| matches!(name, PlanKey::Instances(_))),
+            plan.workload.clone().into_iter().filter(|(name, _)| matches!(name, PlanKey::Instances(_))),
         );
         let end = nanos(self.times.warm_up) + nanos(self.faults.duration) + self.settle_time();
-        RunPlan::new(RunSchedule { faults: Vec::new(), end, ..plan.schedule().clone() }, workload)
+        Plan::new(Schedule { faults: Vec::new(), end, ..plan.schedule.clone() }, workload)
     }
 
     pub(crate) fn has_functions(&self) -> bool {
@@ -96,13 +94,13 @@ impl Cluster {
     }
 
     /// Gives the plan of a measured boot an end that lies after the warm-up, but does not depend on it.
-    pub(super) fn with_fixed_end(&self, boot: &RunPlan) -> RunPlan {
+    pub(super) fn with_fixed_end(&self, boot: &Plan) -> Plan {
         let mut boot = boot.clone();
-        boot.schedule_mut().end = self.times.boot_limit.map_or(boot.schedule().end, |limit| 2 * limit);
+        boot.schedule.end = self.times.boot_limit.map_or(boot.schedule.end, |limit| 2 * limit);
         boot
     }
 
-    pub(crate) fn boot_scene(&self, boot: &RunPlan, variant: RunVariant<'_>) -> Result<ProgramScene, String> {
+    pub(crate) fn boot_scene(&self, boot: &Plan, variant: RunVariant<'_>) -> Result<ProgramScene, String> {
         let variant = RunVariant { boot_limit: self.times.boot_limit, ..variant };
         self.program_scene(&self.with_fixed_end(boot), BOOT_SEED, variant)
     }
@@ -110,7 +108,7 @@ impl Cluster {
     pub(crate) fn run_boot(
         &self,
         world: &mut World,
-        boot: &RunPlan,
+        boot: &Plan,
         until: u64,
         scene: &mut ProgramScene,
         trace: &mut dyn TraceSink,
@@ -125,7 +123,7 @@ impl Cluster {
     fn start_servers(
         &self,
         world: &mut World,
-        boot: &RunPlan,
+        boot: &Plan,
         until: Nanos,
         scene: &mut ProgramScene,
         trace: &mut dyn TraceSink,
@@ -133,7 +131,7 @@ impl Cluster {
         let boot = self.with_fixed_end(boot);
         let progress = scene.progress.clone();
         let is_ready = || progress.readiness.pending.get().is_empty();
-        begin_boot(world, PlanRun::whole(BOOT_SEED, &boot), scene, trace);
+        begin_boot(world, RunRequest::whole(BOOT_SEED, &boot), scene, trace);
         continue_boot(world, Instant::from_nanos(until), &is_ready, scene, trace);
         leave_nodes();
         is_ready() && world.broken().is_none()

@@ -7,7 +7,8 @@ use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
 use seedfast_harness::__private::demands_lines;
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::__private::PlanKey;
+use seedfast_sim::Plan;
 use std::cell::Cell;
 
 /// The line that ends an epilogue early. The world asks a scene whether it is done only after an observation.
@@ -46,7 +47,7 @@ pub(crate) struct EndConditions {
 }
 
 impl EndConditions {
-    pub(crate) fn new(cluster: &Cluster, plan: &RunPlan, has_clients: bool) -> Self {
+    pub(crate) fn new(cluster: &Cluster, plan: &Plan, has_clients: bool) -> Self {
         let has_demanding_judge = demands_lines(&cluster.judges) || !cluster.judges.longest_wait().is_zero();
         EndConditions {
             has_clients,

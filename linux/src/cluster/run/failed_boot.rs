@@ -12,11 +12,11 @@ use seedfast_boundary::{Instant, ObservationKind};
 use seedfast_campaign::__private::FailedStart;
 use seedfast_requests::__private::session_of;
 use seedfast_sim::__private::{
-    FailureClass, FailureRecord, NOTICE, PlanRun, RunPlan, ServerContacts, begin_boot, continue_boot,
+    FailureClass, FailureRecord, NOTICE, ServerContacts, begin_boot, continue_boot,
 };
-use seedfast_sim::World;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::{Actor, EventKind, Memory, TraceReader, TraceSink};
+use seedfast_sim::{Plan, RunRequest, World};
 use std::borrow::Cow;
 
 /// The violations that show that a program does not start. Those of judges and limits are findings instead.
@@ -82,7 +82,7 @@ impl Cluster {
     pub(crate) fn watch_first_boot<S: TraceSink>(
         &self,
         world: &mut World,
-        boot: &RunPlan,
+        boot: &Plan,
         scene: &mut ProgramScene,
         sink: &mut S,
         send: fn(&mut S, &JobMessage),
@@ -94,7 +94,7 @@ impl Cluster {
         let is_ready = || progress.readiness.pending.get().is_empty();
         let first_failed = || kernels.iter().position(|kernel| kernel.borrow().has_failed_unexpectedly());
         kernels.iter().for_each(|kernel| kernel.borrow_mut().record_starts(true));
-        begin_boot(world, PlanRun::whole(BOOT_SEED, &boot), scene, sink);
+        begin_boot(world, RunRequest::whole(BOOT_SEED, &boot), scene, sink);
         continue_boot(world, until, &|| is_ready() || first_failed().is_some(), scene, sink);
         leave_nodes();
         if world.broken().is_none()

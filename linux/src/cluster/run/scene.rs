@@ -25,13 +25,11 @@ use seedfast_boundary::{
 };
 use seedfast_harness::judges::LogJudge;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{
-    FailureRecord, FaultDescription, FaultExecutor, LinkHealth, RunFault, RunPlan,
-};
+use seedfast_sim::__private::{FailureRecord, FaultDescription, FaultExecutor, LinkHealth};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Damage, Formatted, Nanos, Progress, Scene, Seen, Violation};
+use seedfast_sim::{Damage, Fault, Formatted, Nanos, Plan, Progress, Scene, Seen, Violation};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -117,9 +115,9 @@ impl ProgramScene {
         nodes: Vec<NodeSetup>,
         adapters: Vec<Rc<AdapterDriver>>,
         suites: Vec<Rc<SuiteDriver>>,
-        plan: &RunPlan,
+        plan: &Plan,
     ) -> Result<Self, String> {
-        let schedule = plan.schedule();
+        let schedule = &plan.schedule;
         let steering = RunSteering::new(cluster, &nodes, schedule)?;
         let clients = nodes
             .iter()
@@ -309,7 +307,7 @@ impl Scene for ProgramScene {
         !is_quiet
     }
 
-    fn tolerates(&mut self, fault: &RunFault) -> bool {
+    fn tolerates(&mut self, fault: &Fault) -> bool {
         let Some(strike) = fault.strike() else { return true };
         !self.ending.is_in_epilogue() && self.steering.admits(strike, &self.progress)
     }

@@ -2,8 +2,7 @@
 
 use crate::Cluster;
 use crate::kernel::settings::RunCalendar;
-use seedfast_sim::__private::RunSchedule;
-use seedfast_sim::{Fault, WALL_EPOCH};
+use seedfast_sim::{Fault, Schedule, WALL_EPOCH};
 use std::time::UNIX_EPOCH;
 
 /// The beginning of the year 2200 in seconds. Later dates leave too little room in 64 bits of nanoseconds.
@@ -17,7 +16,7 @@ impl Cluster {
         self.changed()
     }
 
-    pub(crate) fn calendar(&self, schedule: &RunSchedule) -> Result<RunCalendar, String> {
+    pub(crate) fn calendar(&self, schedule: &Schedule) -> Result<RunCalendar, String> {
         let start = self.times.date.as_deref().map_or(Ok(WALL_EPOCH), parse)?;
         let has_steps = schedule.has_fault(&|fault| matches!(fault, Fault::Step { .. }))
             || schedule.clocks.iter().any(|clock| clock.wall_offset != 0);

@@ -4,7 +4,8 @@ use crate::cluster::plan::damage::has_damage;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::DiskSetup;
 use crate::platform::{FileContents, FileOrigin, PAGE};
-use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::__private::PlanKey;
+use seedfast_sim::Plan;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -28,12 +29,12 @@ impl DiskSettings {
         self.sizes_by_program.get(program.name).copied().unwrap_or(self.size)
     }
 
-    pub(crate) fn setup(&self, program: &ProgramSpec, plan: &RunPlan) -> DiskSetup {
+    pub(crate) fn setup(&self, program: &ProgramSpec, plan: &Plan) -> DiskSetup {
         DiskSetup {
             size: self.size_of(program),
             shared_size: self.size,
             max_file_data: self.max_file_data,
-            may_be_damaged: has_damage(plan.schedule()) || plan.has(&PlanKey::BootBeforeDamage),
+            may_be_damaged: has_damage(&plan.schedule) || plan.has(&PlanKey::BootBeforeDamage),
         }
     }
 }

@@ -4,12 +4,12 @@ use crate::Cluster;
 use crate::kernel::NetworkSettings;
 use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::{ProgramFault, RequestDeviation, RequestFault, RequestPlace, RunSchedule};
-use seedfast_sim::Nanos;
+use seedfast_sim::__private::{ProgramFault, RequestDeviation, RequestFault, RequestPlace};
+use seedfast_sim::{Nanos, Schedule};
 
 const LONGEST_HOLD: Nanos = 366 * 86_400 * SECOND;
 
-pub(crate) fn request_faults(schedule: &RunSchedule) -> Result<Vec<(RequestFault, RequestPlace)>, String> {
+pub(crate) fn request_faults(schedule: &Schedule) -> Result<Vec<(RequestFault, RequestPlace)>, String> {
     let mut faults = Vec::new();
     for timed in &schedule.faults {
         let Some(&ProgramFault::Request(RequestDeviation { fault, place, .. })) = timed.fault.program()

@@ -7,11 +7,10 @@ use crate::kernel::progress::{LastFaults, RunOperations, TestKind};
 use crate::kernel::{ClusterProgress, NodeSetup, ProgramRole};
 use crate::platform::ProgramMain;
 use seedfast_harness::sampler::{Draws, SECOND};
-use seedfast_sim::__private::{RunPlan, TimedFault};
-use seedfast_sim::Nanos;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
+use seedfast_sim::{Nanos, Plan, Timed};
 use std::collections::VecDeque;
 use std::process::Termination;
 use std::sync::OnceLock;
@@ -29,8 +28,8 @@ pub(crate) struct OperatorSettings {
     pub(crate) script: Option<crate::cluster::file::script::FixedScript>,
 }
 
-pub(crate) fn action_at(at: Nanos, node: u8, action: OperatorAction) -> TimedFault {
-    TimedFault { at, fault: PlannedStrike::new(node, StrikeEffect::Action { action, lasts: None }).into() }
+pub(crate) fn action_at(at: Nanos, node: u8, action: OperatorAction) -> Timed {
+    Timed { at, fault: PlannedStrike::new(node, StrikeEffect::Action { action, lasts: None }).into() }
 }
 
 impl Cluster {
@@ -145,13 +144,13 @@ impl Cluster {
     }
 
     /// Adds the actions that no rule orders and the commands of a test template to a plan, and applies a script.
-    pub(crate) fn with_operators(&self, mut plan: RunPlan, seed: u64, draws: &Draws) -> RunPlan {
+    pub(crate) fn with_operators(&self, mut plan: Plan, seed: u64, draws: &Draws) -> Plan {
         if self.times.ends_when_ready {
             return plan;
         }
         let start = nanos(self.times.warm_up);
         let end = start + nanos(self.faults.duration);
-        let before = plan.schedule().faults.len();
+        let before = plan.schedule.faults.len();
         let firsts = self
             .nodes()
             .zip(0..u8::MAX)
@@ -178,12 +177,12 @@ impl Cluster {
                 };
                 let strikes =
                     nodes.into_iter().map(|node| action_at(draw.between(start, end), node, action.clone()));
-                plan.schedule_mut().faults.splice(0..0, strikes);
+                plan.schedule.faults.splice(0..0, strikes);
             }
         }
         self.draw_tests(&mut plan, seed, draws);
-        if plan.schedule().faults.len() > before {
-            plan.schedule_mut().faults.shared_sort_by_key(|timed| timed.at);
+        if plan.schedule.faults.len() > before {
+            plan.schedule.faults.shared_sort_by_key(|timed| timed.at);
         }
         #[cfg(feature = "cluster-file")]
         if let Some(script) = &self.operators.script {
@@ -201,7 +200,7 @@ impl Cluster {
         seed
     }
 
-    pub(crate) fn operations(&self, plan: &RunPlan, nodes: &[NodeSetup]) -> RunOperations {
+    pub(crate) fn operations(&self, plan: &Plan, nodes: &[NodeSetup]) -> RunOperations {
         let actions = self
             .programs
             .iter()

@@ -13,10 +13,10 @@ use crate::kernel::settings::ReadinessRules;
 use crate::kernel::{NodeSetup, ProgramRole, ReadySign};
 use crate::{HealthCheck, StartCondition};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::{DiagnosedRun, PlanKey, PlanRun};
-use seedfast_sim::explanation::Explanation;
+use seedfast_sim::__private::PlanKey;
+use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{PlanExecutor, Scenario};
+use seedfast_sim::{PlanExecutor, RunRequest, Scenario};
 use std::sync::PoisonError;
 use std::time::Duration;
 
@@ -137,7 +137,7 @@ impl Cluster {
         *self = std::mem::take(self).changed();
         // This leaves out scripts and the tests of suites, which need the warm-up.
         self.times.ends_when_ready = true;
-        let plan = self.plan_typed(BOOT_SEED);
+        let plan = self.plan(BOOT_SEED);
         self.times.ends_when_ready = false;
         let Some(boot) = self.boot_of(&plan) else { return Ok(false) };
         let settings = job::prepare(self, &boot, BOOT_SEED)?;
@@ -194,10 +194,10 @@ impl Cluster {
     }
 
     fn measure_boot(&mut self, opening: u64, record: &mut BootRecord<'_>) -> Result<Duration, String> {
-        let mut plan = self.calm_start_of(&self.plan_typed(BOOT_SEED));
-        plan.numbers_mut().entry(PlanKey::TestTemplate).and_modify(|number| *number = opening);
-        plan.schedule_mut().end = self.times.warm_up.as_nanos() as u64;
-        let outcome = self.execute_typed(PlanRun::whole(BOOT_SEED, &plan), None, &mut NoTrace)?.outcome;
+        let mut plan = self.calm_start_of(&self.plan(BOOT_SEED));
+        plan.workload.entry(PlanKey::TestTemplate).and_modify(|number| *number = opening);
+        plan.schedule.end = self.times.warm_up.as_nanos() as u64;
+        let outcome = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut NoTrace)?.outcome;
         let Some(failure) = outcome.failures.first() else {
             self.note_start_costs(&outcome.activity.start_costs);
             return Ok(Duration::from_nanos(outcome.sim_nanos));
@@ -207,13 +207,13 @@ impl Cluster {
         }
         // The trace of a boot can be long, so it is recorded only now.
         let trace = &mut record.trace;
-        let request = PlanRun::whole(BOOT_SEED, &plan);
-        let explanation = match self.explain_typed(DiagnosedRun::of(request), trace) {
+        let request = RunRequest::whole(BOOT_SEED, &plan);
+        let explanation = match self.explain(ExplanationRequest::of(request), trace) {
             Ok(explanation) => explanation.unwrap_or_default(),
             // The diagnostic replay is slower and needs more memory, and the last lines do without it.
             Err(_) => {
                 trace.0.clear();
-                self.execute_typed(request, None, trace).map(|_| Explanation::default())?
+                self.execute(request, trace).map(|_| Explanation::default())?
             }
         };
         let failure =

@@ -15,15 +15,14 @@ use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::{Draw, Draws, MICRO};
 use seedfast_languages::__private::suites::is_go_suite;
 use seedfast_requests::__private::explain_failed_test;
-use seedfast_sim::__private::{
-    PlanKey, PlanNumbers, PlanRun, RepeatMode, RunPlan, RunSchedule, SuiteTest, TestEnding, TestExecution,
-    TimedFault,
-};
+use seedfast_sim::__private::{PlanKey, PlanNumbers, RepeatMode, SuiteTest, TestEnding, TestExecution};
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{Fault, Nanos, Network, Outcome, PlanExecutor, Scenario};
+use seedfast_sim::{
+    Fault, Nanos, Network, Outcome, Plan, PlanExecutor, RunRequest, Scenario, Schedule, Timed,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -63,11 +62,11 @@ pub(crate) struct DrawnTests {
 
 impl DrawnTests {
     /// Narrows the window of a surface to the tests, and draws its faults.
-    pub(crate) fn schedule(&self, surface: &mut RuleSurface<'_>, draws: &Draws) -> RunSchedule {
+    pub(crate) fn schedule(&self, surface: &mut RuleSurface<'_>, draws: &Draws) -> Schedule {
         let Some(window) = self.window.clone() else { return surface.schedule(draws) };
         surface.mix.window = window;
         // Under another network or disk, the test would run at another time.
-        RunSchedule { network: Network::lan(), disk: calm_disk(), ..surface.schedule(draws) }
+        Schedule { network: Network::lan(), disk: calm_disk(), ..surface.schedule(draws) }
     }
 }
 
@@ -91,13 +90,13 @@ fn expectations(executions: &[TestExecution]) -> impl Iterator<Item = (PlanKey, 
 
 impl Cluster {
     /// Returns a plan without faults that selects no test.
-    fn calm_suite_plan(&self, seed: u64) -> RunPlan {
+    fn calm_suite_plan(&self, seed: u64) -> Plan {
         let mut plan = self.draw_plan(seed, DrawnTests::default());
         self.remove_drawn_faults(&mut plan);
-        let mut calm = self.calm_start_of(&plan).into_schedule();
+        let mut calm = self.calm_start_of(&plan).schedule;
         let at = nanos(self.times.warm_up) + nanos(self.faults.duration);
-        calm.faults.push(TimedFault::new(at, Fault::Heal));
-        *plan.schedule_mut() = calm;
+        calm.faults.push(Timed::new(at, Fault::Heal));
+        plan.schedule = calm;
         plan
     }
 
@@ -114,32 +113,31 @@ impl Cluster {
             return result.clone();
         }
         let mut plan = self.calm_suite_plan(BOOT_SEED);
-        plan.numbers_mut().extend(numbers.iter().map(|key| (key.clone(), 1)));
-        plan.numbers_mut().extend([(PlanKey::RecordTraffic, 1), (PlanKey::TestTurns, BASELINE_TURNS)]);
-        let result =
-            self.execute_typed(PlanRun::whole(BOOT_SEED, &plan), None, &mut NoTrace).and_then(|output| {
-                let Outcome { mut activity, failures, .. } = output.outcome;
-                explain_failed_test(&mut activity, &self.node_names());
-                if !activity.conversations.is_empty() {
-                    locked(&self.baselines.with_traffic).extend(alone.cloned());
-                }
-                if activity.has_passed_again() && failures.is_empty() {
-                    locked(&self.baselines.repeatable).extend(selected.cloned());
-                }
-                let Some(failure) = failures.first().filter(|_| activity.tests.is_empty()) else {
-                    return Ok(activity.tests.into());
-                };
-                // A test that needs a call which the model lacks is left out. What a judge or a server shows is a finding.
-                let test = alone.cloned().filter(|test| test.suite == failure.identity.program);
-                let error = failure.headline.as_ref().unwrap_or(&failure.what).clone();
-                let test = test.ok_or_else(|| failure.what.clone())?;
-                Ok(Arc::from([TestExecution {
-                    test,
-                    ending: TestEnding::Crashed,
-                    error,
-                    ..TestExecution::default()
-                }]))
-            });
+        plan.workload.extend(numbers.iter().map(|key| (key.clone(), 1)));
+        plan.workload.extend([(PlanKey::RecordTraffic, 1), (PlanKey::TestTurns, BASELINE_TURNS)]);
+        let result = self.execute(RunRequest::whole(BOOT_SEED, &plan), &mut NoTrace).and_then(|output| {
+            let Outcome { mut activity, failures, .. } = output.outcome;
+            explain_failed_test(&mut activity, &self.node_names());
+            if !activity.conversations.is_empty() {
+                locked(&self.baselines.with_traffic).extend(alone.cloned());
+            }
+            if activity.has_passed_again() && failures.is_empty() {
+                locked(&self.baselines.repeatable).extend(selected.cloned());
+            }
+            let Some(failure) = failures.first().filter(|_| activity.tests.is_empty()) else {
+                return Ok(activity.tests.into());
+            };
+            // A test that needs a call which the model lacks is left out. What a judge or a server shows is a finding.
+            let test = alone.cloned().filter(|test| test.suite == failure.identity.program);
+            let error = failure.headline.as_ref().unwrap_or(&failure.what).clone();
+            let test = test.ok_or_else(|| failure.what.clone())?;
+            Ok(Arc::from([TestExecution {
+                test,
+                ending: TestEnding::Crashed,
+                error,
+                ..TestExecution::default()
+            }]))
+        });
         if !is_overdue() {
             known().insert(numbers.to_vec(), result.clone());
         }
@@ -209,10 +207,10 @@ impl Cluster {
 
     pub(crate) fn suite_scope(&self, seed: u64) -> ExplorationScope {
         let mut plan = self.calm_suite_plan(seed);
-        plan.numbers_mut().extend(self.left_out_of_whole_suites());
-        let mut scope = ExplorationScope::without_faults(plan.released());
+        plan.workload.extend(self.left_out_of_whole_suites());
+        let mut scope = ExplorationScope::without_faults(plan.clone());
         // It has the boot of the run that has listed the tests.
-        scope.plan = plan.released();
+        scope.plan = plan;
         scope.kinds = vec![DeviationKind::Requests];
         scope.window.start = nanos(self.times.warm_up);
         scope
@@ -279,7 +277,7 @@ impl Cluster {
     /// Refuses a run that could not have its tests, and warns of the tests that are not checked.
     pub(crate) fn complete_suite_run(
         &self,
-        request: PlanRun<'_>,
+        request: RunRequest<'_>,
         outcome: &mut Outcome,
     ) -> Result<(), String> {
         let selected = SuiteTest::selected_by(request.plan);
@@ -295,7 +293,7 @@ impl Cluster {
         }
         if is_whole && !is_listing && request.plan.has(&PlanKey::DrawnTests) {
             // Shrinking lowers the number of a drawn test, but keeps it.
-            let drawn = Vec::from_iter(request.plan.numbers().keys().filter_map(PlanKey::test));
+            let drawn = Vec::from_iter(request.plan.workload.keys().filter_map(PlanKey::test));
             if let Some(name) = self.suites.keys().find(|name| drawn.iter().all(|test| test.suite != **name))
             {
                 let known = locked(&self.baselines.results);

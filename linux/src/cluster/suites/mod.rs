@@ -27,8 +27,8 @@ use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_languages::__private::suites::compiled::TestCompiler;
 use seedfast_languages::__private::suites::{HOOKS_DIRECTORY, SHELL, hook_files};
-use seedfast_sim::__private::{PlanKey, RunPlan, SuiteTest};
-use seedfast_sim::{Fault, Nanos};
+use seedfast_sim::__private::{PlanKey, SuiteTest};
+use seedfast_sim::{Fault, Nanos, Plan};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -58,12 +58,12 @@ impl Default for SuiteSpec {
     }
 }
 
-pub(super) fn heal_delay(plan: &RunPlan) -> Nanos {
+pub(super) fn heal_delay(plan: &Plan) -> Nanos {
     plan.get(&PlanKey::HealDelay).unwrap_or(0)
 }
 
-fn left_out_by(plan: &RunPlan) -> impl Iterator<Item = SuiteTest> {
-    plan.numbers()
+fn left_out_by(plan: &Plan) -> impl Iterator<Item = SuiteTest> {
+    plan.workload
         .keys()
         .filter_map(|key| if let PlanKey::LeftOut(test) = key { Some(test.clone()) } else { None })
 }
@@ -187,13 +187,13 @@ impl Cluster {
         }
     }
 
-    fn suite_selection(&self, suite: &str, plan: &RunPlan) -> Result<SuiteSelection, String> {
+    fn suite_selection(&self, suite: &str, plan: &Plan) -> Result<SuiteSelection, String> {
         let own = |test: SuiteTest| (test.suite == suite).then_some(test.name);
         let mut selected = Vec::from_iter(SuiteTest::selected_by(plan).into_iter().filter_map(own));
         if selected.len() > 1 {
             return Err(format!("a run has only one test of the suite `{suite}`: remove the other numbers"));
         }
-        let heal = plan.schedule().faults.iter().find(|timed| timed.fault == Fault::Heal);
+        let heal = plan.schedule.faults.iter().find(|timed| timed.fault == Fault::Heal);
         Ok(SuiteSelection {
             lists: plan.has(&PlanKey::ListsTests),
             test: selected.pop(),
@@ -213,7 +213,7 @@ impl Cluster {
     /// Returns the driver of each suite, and puts the command of its node under the shell that reports to that.
     pub(super) fn suite_drivers(
         &self,
-        plan: &RunPlan,
+        plan: &Plan,
         nodes: &mut [NodeSetup],
     ) -> Result<Vec<Rc<SuiteDriver>>, String> {
         let mut drivers = Vec::new();

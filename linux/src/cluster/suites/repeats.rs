@@ -3,8 +3,8 @@
 use super::driver::{SuiteDriver, SuiteSelection};
 use super::verdicts::EndedTest;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{PlanKey, RepeatMode, RunPlan, TestEnding, TestRepeat};
-use seedfast_sim::Nanos;
+use seedfast_sim::__private::{PlanKey, RepeatMode, TestEnding, TestRepeat};
+use seedfast_sim::{Nanos, Plan};
 
 /// The pauses before the first repeats, which allow for a restart and a backoff. The last pause waits out leases.
 const SHORT_PAUSES: [Nanos; 2] = [SECOND / 2, 15 * SECOND];
@@ -12,7 +12,7 @@ const SHORT_PAUSES: [Nanos; 2] = [SECOND / 2, 15 * SECOND];
 const RUNNER_FILES: [&str; 6] =
     ["/__pycache__", "/.pytest_cache", "/.phpunit", "/bootsnap", "/coverage/", "/surefire-reports"];
 
-pub(super) fn mode_of(plan: &RunPlan) -> Option<RepeatMode> {
+pub(super) fn mode_of(plan: &Plan) -> Option<RepeatMode> {
     let modes = [RepeatMode::Once, RepeatMode::UntilPassed, RepeatMode::Always];
     modes.into_iter().find(|mode| plan.get(&PlanKey::TestRepeats) == Some(*mode as u64))
 }
@@ -24,7 +24,7 @@ impl SuiteDriver {
     }
 
     /// Continues with the repeats and the delay of another plan.
-    pub(crate) fn replace_ending(&self, plan: &RunPlan) {
+    pub(crate) fn replace_ending(&self, plan: &Plan) {
         let selection = &mut self.state.borrow_mut().selection;
         selection.repeats = mode_of(plan);
         selection.heal_delay = super::heal_delay(plan);

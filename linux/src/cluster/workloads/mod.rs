@@ -16,7 +16,8 @@ use seedfast_harness::__private::WorkloadSource;
 use seedfast_harness::printed::ModelJudge;
 use seedfast_harness::sampler::Draws;
 use seedfast_harness::workloads::ReadyWorkload;
-use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::__private::PlanKey;
+use seedfast_sim::Plan;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -75,11 +76,11 @@ impl Cluster {
     }
 
     /// Returns the driver of each adapter that a plan has.
-    pub(crate) fn adapters(&self, plan: &RunPlan, seed: u64) -> Vec<Rc<AdapterDriver>> {
+    pub(crate) fn adapters(&self, plan: &Plan, seed: u64) -> Vec<Rc<AdapterDriver>> {
         let mut adapters = Vec::new();
         for (program, workload) in self.workloads() {
-            let clients = plan.numbers()[&instances_key(program)] as usize;
-            let [drawn, kept] = operations_keys(program).map(|key| plan.numbers()[&key] as usize);
+            let clients = plan.workload[&instances_key(program)] as usize;
+            let [drawn, kept] = operations_keys(program).map(|key| plan.workload[&key] as usize);
             let window = nanos(self.faults.duration);
             let draws = Draws::new(&format!("workload {}", program.name), seed);
             let run = Rc::new(RefCell::new(WorkloadRun {

@@ -8,8 +8,9 @@ use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::sampler::{Draw, MILLI};
-use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey, RunPlan, TimedFault};
+use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{Plan, Timed};
 
 /// The share of the seeds with an operator that have sparse ids, and the share of those whose founders are replaced.
 const SPARSE_PERCENT: u64 = 20;
@@ -29,8 +30,8 @@ fn draw_sparse(mut free: Vec<u8>, count: usize, draw: &mut Draw) -> Option<Vec<u
 }
 
 impl ProtocolPlanner<'_> {
-    pub(super) fn draw_ids(&self, plan: &mut RunPlan, draw: &mut Draw) {
-        let (nodes, clients) = (plan.schedule().nodes, plan.schedule().clients);
+    pub(super) fn draw_ids(&self, plan: &mut Plan, draw: &mut Draw) {
+        let (nodes, clients) = (plan.schedule.nodes, plan.schedule.clients);
         let founders = plan.get(&PlanKey::Founders).map_or(nodes, |count| count as u8);
         // A rule names its nodes, and a protocol that chooses its own members relies on the ids of its spares.
         let is_free =
@@ -40,7 +41,7 @@ impl ProtocolPlanner<'_> {
         }
         // A node has to be Byzantine from its start, and the successor of a founder would become so later.
         let has_liar =
-            plan.schedule().faults.iter().any(|timed| timed.fault.effect() == Some(&StrikeEffect::Byzantine));
+            plan.schedule.faults.iter().any(|timed| timed.fault.effect() == Some(&StrikeEffect::Byzantine));
         let is_replaced = draw.percent(REPLACED_PERCENT) && !has_liar;
         let replaced = if is_replaced { self.node_groups(founders)[0].len() } else { 0 };
         let free = (founders..(MAX_NODES as u8).saturating_sub(clients)).collect();
@@ -54,7 +55,7 @@ impl ProtocolPlanner<'_> {
         }
     }
 
-    fn replace_founders(&self, plan: &mut RunPlan, founders: u8, successors: &[u8]) {
+    fn replace_founders(&self, plan: &mut Plan, founders: u8, successors: &[u8]) {
         // A spare that ran beside the founders would learn of their successors from them.
         plan.set(PlanKey::LateSpares, 1);
         let spec = &self.simulation;
@@ -62,8 +63,8 @@ impl ProtocolPlanner<'_> {
         if spec.fixed_duration().is_none() && spec.device_size.is_none() {
             let RunPhases { window, timeout, .. } = RunPhases::of(spec, plan);
             let delay = timeout * (FIRST_TIMEOUTS + TIMEOUTS_PER_FOUNDER * successors.len() as u64);
-            plan.schedule_mut().faults.iter_mut().for_each(|timed| timed.at += delay);
-            plan.schedule_mut().end += delay;
+            plan.schedule.faults.iter_mut().for_each(|timed| timed.at += delay);
+            plan.schedule.end += delay;
             plan.set(PlanKey::WorkloadMillis, (window + delay) / MILLI);
         }
 
@@ -87,9 +88,9 @@ impl ProtocolPlanner<'_> {
         }
         let entries = steps.into_iter().map(|(server, verb, nodes)| {
             let step = OperatorStep { waits: true, ..OperatorStep::new(verb, nodes) };
-            TimedFault::new(MILLI, PlannedStrike::new(server.0, StrikeEffect::Operator(step)))
+            Timed::new(MILLI, PlannedStrike::new(server.0, StrikeEffect::Operator(step)))
         });
-        let faults = &mut plan.schedule_mut().faults;
+        let faults = &mut plan.schedule.faults;
         let first = faults.partition_point(|timed| timed.at < MILLI);
         faults.splice(first..first, entries);
     }

@@ -16,9 +16,9 @@ use crate::edition::{AGED_CLUSTERS, OPERATOR_RESTARTS};
 use seedfast_boundary::{Geometry, NodeId, PeerSet};
 use seedfast_harness::__private::LONG_RUN;
 use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
-use seedfast_sim::__private::{PlanKey, RunPlan};
+use seedfast_sim::__private::PlanKey;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{Clock, Nanos};
+use seedfast_sim::{Clock, Nanos, Plan};
 use std::collections::BTreeMap;
 
 const UNEQUAL_PERCENT: u64 = 10;
@@ -42,18 +42,18 @@ const GROWN: &str = "devices grown";
 pub(super) type AgeCounts = BTreeMap<&'static str, u64>;
 
 /// Returns the founders and the spares of a plan.
-pub(super) fn existing_nodes(plan: &RunPlan) -> PeerSet {
-    PeerSet::first(plan.schedule().nodes.into()).and_not(plan.vacant_ids())
+pub(super) fn existing_nodes(plan: &Plan) -> PeerSet {
+    PeerSet::first(plan.schedule.nodes.into()).and_not(plan.vacant_ids())
 }
 
-fn device_factor(plan: &RunPlan, node: NodeId) -> u64 {
+fn device_factor(plan: &Plan, node: NodeId) -> u64 {
     plan.get(&PlanKey::DeviceFactor(node.0)).unwrap_or_default().clamp(1, MAX_FACTOR)
 }
 
 /// Returns the ages with which a run begins.
-pub(super) fn counts_of(plan: &RunPlan) -> AgeCounts {
+pub(super) fn counts_of(plan: &Plan) -> AgeCounts {
     let has_larger_device = existing_nodes(plan).iter().any(|node| device_factor(plan, node) > 1);
-    let has_uptime = plan.schedule().clocks.iter().any(|clock| clock.monotonic_offset > MAX_USUAL_UPTIME);
+    let has_uptime = plan.schedule.clocks.iter().any(|clock| clock.monotonic_offset > MAX_USUAL_UPTIME);
     AgeCounts::from([
         ("with sparse ids", (!plan.vacant_ids().is_empty()).into()),
         (UNEQUAL, has_larger_device.into()),
@@ -63,7 +63,7 @@ pub(super) fn counts_of(plan: &RunPlan) -> AgeCounts {
 
 impl ProtocolPlanner<'_> {
     /// Ages a plan that has its faults and the size of its devices.
-    pub(super) fn draw_ages(&self, plan: &mut RunPlan, draws: &Draws) {
+    pub(super) fn draw_ages(&self, plan: &mut Plan, draws: &Draws) {
         // An old program may have an earlier edition, and another format of its log than this `grow` writes.
         if self.simulation.old.is_some() {
             return;
@@ -85,12 +85,12 @@ impl ProtocolPlanner<'_> {
     }
 
     /// Returns the device with which a node begins.
-    pub(super) fn geometry_of(&self, plan: &RunPlan, node: NodeId) -> Geometry {
+    pub(super) fn geometry_of(&self, plan: &Plan, node: NodeId) -> Geometry {
         let usual = self.simulated_geometry(plan);
         Geometry { capacity: usual.capacity * device_factor(plan, node), ..usual }
     }
 
-    fn draw_unequal_devices(&self, plan: &mut RunPlan, draw: &mut Draw) {
+    fn draw_unequal_devices(&self, plan: &mut Plan, draw: &mut Draw) {
         if !draw.percent(UNEQUAL_PERCENT) || self.simulated_geometry(plan).capacity >= LARGE_DEVICE {
             return;
         }
@@ -105,13 +105,13 @@ impl ProtocolPlanner<'_> {
         }
     }
 
-    fn draw_uptimes(&self, plan: &mut RunPlan, draw: &mut Draw) {
+    fn draw_uptimes(&self, plan: &mut Plan, draw: &mut Draw) {
         if !draw.percent(UPTIME_PERCENT) {
             return;
         }
         let window = RunPhases::of(&self.simulation, plan).window.min(DAY);
         let nodes = existing_nodes(plan);
-        let schedule = plan.schedule_mut();
+        let schedule = &mut plan.schedule;
         schedule.clocks.resize(schedule.nodes.into(), Clock::default());
         for node in nodes.iter() {
             // A wrap does most harm while it happens.

@@ -8,10 +8,10 @@ use crate::simulation::planner::ProtocolPlanner;
 use crate::simulation::scene::ProtocolScene;
 use seedfast_boundary::{DeviceId, Geometry, NodeId, PeerSet};
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
-use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey, RunPlan, TimedFault};
+use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{CLUSTER, Devices, Formatted};
+use seedfast_sim::{CLUSTER, Devices, Formatted, Plan, Timed};
 
 /// The shares of the seeds with `grow`, and with a change of a setting.
 const GROW_PERCENT: u64 = 8;
@@ -22,8 +22,8 @@ const FOLLOWING_PERCENT: u64 = 50;
 const BLOCK: usize = 4096;
 
 impl ProtocolPlanner<'_> {
-    pub(super) fn draw_restarts(&self, plan: &mut RunPlan, draws: &Draws) {
-        let nodes = self.exposed_to_crashes(PeerSet::first(plan.schedule().nodes.into()));
+    pub(super) fn draw_restarts(&self, plan: &mut Plan, draws: &Draws) {
+        let nodes = self.exposed_to_crashes(PeerSet::first(plan.schedule.nodes.into()));
         let mut draw = draws.of("grow");
         let usual = self.simulated_geometry(plan).capacity;
         if draw.percent(GROW_PERCENT) && usual < LARGE_DEVICE {
@@ -48,10 +48,10 @@ impl ProtocolPlanner<'_> {
     }
 
     /// Gives the step to one of the nodes and perhaps to others, each at a time of its own.
-    fn add_rollout(&self, plan: &mut RunPlan, step: &OperatorStep, nodes: PeerSet, draw: &mut Draw) {
+    fn add_rollout(&self, plan: &mut Plan, step: &OperatorStep, nodes: PeerSet, draw: &mut Draw) {
         let RunPhases { window, timeout, .. } = RunPhases::of(&self.simulation, plan);
         let first = nodes.iter().nth(draw.between(0, nodes.len().saturating_sub(1) as u64) as usize);
-        let faults = &mut plan.schedule_mut().faults;
+        let faults = &mut plan.schedule.faults;
         for node in nodes.iter() {
             let at = draw.between(MILLI, window - 1);
             let delay = Some(draw.between(MILLI, timeout));
@@ -61,7 +61,7 @@ impl ProtocolPlanner<'_> {
             });
             if (draw.percent(FOLLOWING_PERCENT) || Some(node) == first) && !is_quiet {
                 let effect = StrikeEffect::Operator(OperatorStep { delay, ..step.clone() });
-                faults.push(TimedFault::new(at, PlannedStrike::new(node.0, effect)));
+                faults.push(Timed::new(at, PlannedStrike::new(node.0, effect)));
             }
         }
         faults.shared_sort_by_key(|timed| timed.at);

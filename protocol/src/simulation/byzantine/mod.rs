@@ -21,7 +21,8 @@ use seedfast_boundary::random::Random;
 use seedfast_boundary::{BufferMut, NodeId, PeerSet};
 use seedfast_campaign::__private::add_note;
 use seedfast_harness::assumptions::NodeLimit;
-use seedfast_sim::__private::{FaultCategory, FaultDescription, RunPlan};
+use seedfast_sim::__private::{FaultCategory, FaultDescription};
+use seedfast_sim::Plan;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_typed::__private::decode_start;
 use seedfast_typed::{TypedProcess, decode, encode};
@@ -116,11 +117,11 @@ impl LieMaker {
 
 impl ProtocolPlanner<'_> {
     /// Checks the limit of Byzantine nodes, and that a plan with such nodes has the statement.
-    pub(super) fn check_byzantine(&self, plan: &RunPlan) -> Result<(), String> {
+    pub(super) fn check_byzantine(&self, plan: &Plan) -> Result<(), String> {
         let assumptions = &self.simulation.assumptions;
         let largest = assumptions.sizes.iter().copied().max().unwrap_or(self.usual_size());
         let mut categories =
-            plan.schedule().faults.iter().map(|timed| FaultDescription::of(&timed.fault).category);
+            plan.schedule.faults.iter().map(|timed| FaultDescription::of(&timed.fault).category);
         match assumptions.byzantine {
             None if categories.any(|category| category == FaultCategory::Byzantine) => {
                 Err("the plan has a Byzantine node: declare `byzantine` again".to_owned())

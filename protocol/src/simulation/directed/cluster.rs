@@ -6,7 +6,7 @@ use crate::simulation::nodes::RunningNodes;
 use crate::simulation::{ClusterState, nanos};
 use seedfast_boundary::{Instant, NodeId, PeerSet, TimerId};
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{DirectedStep, LiveRun, RunFault};
+use seedfast_sim::__private::{DirectedStep, LiveRun};
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Target};
@@ -68,12 +68,12 @@ impl<S: TypedService> fmt::Debug for DirectedCluster<S> {
     }
 }
 
-pub(super) fn step(node: NodeId, step: DirectedStep) -> RunFault {
+pub(super) fn step(node: NodeId, step: DirectedStep) -> Fault {
     PlannedStrike::new(node.0, StrikeEffect::Directed(step)).into()
 }
 
-fn crash_of(node: NodeId, loss: Loss) -> RunFault {
-    Fault::Crash { target: Target::Node(node.0), loss, cut: Cut::Now, restart_after: None }.into()
+fn crash_of(node: NodeId, loss: Loss) -> Fault {
+    Fault::Crash { target: Target::Node(node.0), loss, cut: Cut::Now, restart_after: None }
 }
 
 impl<S: TypedService> DirectedCluster<S> {
@@ -207,7 +207,7 @@ impl<S: TypedService> DirectedCluster<S> {
             self.refuse(format!("{node} is running: `crash` it before `restart`"));
         }
         let before = self.run.world().incarnation(node);
-        self.act(vec![Fault::Restart { node: node.0 }.into()]);
+        self.act(vec![Fault::Restart { node: node.0 }]);
         if self.run.world().incarnation(node) == before {
             self.refuse(format!(
                 "{node} is down permanently: to return without its disk, it needs `recovers_lost_data`"
@@ -225,10 +225,9 @@ impl<S: TypedService> DirectedCluster<S> {
     /// Injects any other fault of the world, such as a pause or a failed sync.
     #[track_caller]
     pub fn inject(&mut self, fault: Fault) {
-        if matches!(fault, Fault::Heal | Fault::Control { .. }) {
-            self.refuse("a script injects neither `Heal` nor `Control`: use `heal`, `restart` or `send`");
+        if !fault.is_plain() || matches!(fault, Fault::Heal | Fault::Control { .. }) {
+            self.refuse("a script injects only plain faults other than `Heal` and `Control`: use `heal`, `restart` or `send`");
         }
-        let fault = fault.into();
         if let Err(why) = self.run.check(&fault) {
             self.refuse(format!("`{fault}` cannot be injected: {why}"));
         }
@@ -316,14 +315,14 @@ impl<S: TypedService> DirectedCluster<S> {
 
     /// Injects faults in the next nanosecond, because the events of this one have happened.
     #[track_caller]
-    pub(super) fn act(&mut self, faults: Vec<RunFault>) {
+    pub(super) fn act(&mut self, faults: Vec<Fault>) {
         if !self.run_instant(self.now().as_nanos() + 1, faults) {
             self.refuse("this fault exceeds what the protocol tolerates: let other nodes recover first, or change `max_down` or `tolerates`");
         }
     }
 
     /// Returns whether the protocol's assumptions allow all of the faults.
-    pub(super) fn run_instant(&mut self, at: Nanos, faults: Vec<RunFault>) -> bool {
+    pub(super) fn run_instant(&mut self, at: Nanos, faults: Vec<Fault>) -> bool {
         let mut is_tolerated = true;
         for fault in self.hold_arrivals(at).into_iter().chain(faults) {
             is_tolerated &= self.run.inject(at, fault);

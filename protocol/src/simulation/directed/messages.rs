@@ -3,8 +3,8 @@
 use super::cluster::{DirectedCluster, step};
 use seedfast_boundary::NodeId;
 use seedfast_campaign::__private::clipped;
-use seedfast_sim::__private::{ArrivingMessage, DirectedStep, RunFault};
-use seedfast_sim::Nanos;
+use seedfast_sim::__private::{ArrivingMessage, DirectedStep};
+use seedfast_sim::{Fault, Nanos};
 use seedfast_typed::__private::{is_same_message, message_in};
 use seedfast_typed::{TypedService, decode};
 
@@ -48,12 +48,12 @@ impl<M> HoldRule<M> {
 }
 
 impl HeldMessage {
-    fn duplicate(&self) -> RunFault {
+    fn duplicate(&self) -> Fault {
         let ArrivingMessage { id, from, to, .. } = self.arrival;
         step(to, DirectedStep::Duplicate { from: from.0, message: id, text: self.text.clone() })
     }
 
-    fn release(self, is_dropped: bool) -> RunFault {
+    fn release(self, is_dropped: bool) -> Fault {
         let ArrivingMessage { id, from, to, .. } = self.arrival;
         step(to, DirectedStep::Release { from: from.0, message: id, is_dropped, text: self.text })
     }
@@ -149,7 +149,7 @@ impl<S: TypedService> DirectedCluster<S> {
     }
 
     /// Offers the messages of an instant to the holds, the oldest hold first, and returns a step for each that is taken.
-    pub(super) fn hold_arrivals(&mut self, at: Nanos) -> Vec<RunFault> {
+    pub(super) fn hold_arrivals(&mut self, at: Nanos) -> Vec<Fault> {
         let mut steps = Vec::new();
         if self.holds.is_empty() {
             return steps;

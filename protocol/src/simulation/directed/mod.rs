@@ -24,8 +24,8 @@ use crate::definition::ProtocolDefinition;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_campaign::__private::{UPGRADE_FROM, judge_directed, name_with_settings, with_old_program};
 use seedfast_harness::sampler::{MILLI, SECOND, environment};
-use seedfast_sim::__private::{LiveRun, PlanKey, RunPlan, TimedFault, catch_script};
-use seedfast_sim::{Fault, Nanos, Network, Scenario, Turns};
+use seedfast_sim::__private::{LiveRun, PlanKey, catch_script};
+use seedfast_sim::{Fault, Nanos, Network, Plan, Scenario, Timed, Turns};
 use seedfast_typed::__private::with_large_stack;
 use seedfast_typed::TypedService;
 use std::collections::BTreeMap;
@@ -183,7 +183,7 @@ impl<S: TypedService> DirectedTest<S> {
 
         let mut cluster = DirectedCluster {
             nodes: scene.running.clone(),
-            size: plan.schedule().nodes,
+            size: plan.schedule.nodes,
             definition: ProtocolDefinition::clone(&protocol.definition),
             timeout: self.timeout.unwrap_or(recovery.max(MIN_TIMEOUT)),
             holds: Vec::new(),
@@ -208,15 +208,15 @@ impl<S: TypedService> DirectedTest<S> {
 
         let mut live = cluster.run.into_record();
         if self.has_recovery && !live.is_broken {
-            let schedule = live.plan.schedule_mut();
-            schedule.faults.push(TimedFault::new(schedule.end + 1, Fault::Heal));
+            let schedule = &mut live.plan.schedule;
+            schedule.faults.push(Timed::new(schedule.end + 1, Fault::Heal));
             schedule.end += nanos(protocol.simulation.processes.judges.longest_wait()) + grace + SECOND;
         }
         judge_directed(Box::new(self.protocol.clone()), protocol.name(), self.seed, live)
     }
 
     /// Returns a plan without faults, in which the last client is the script.
-    fn plan(&self, protocol: &ProtocolPlanner<'_>) -> Result<RunPlan, String> {
+    fn plan(&self, protocol: &ProtocolPlanner<'_>) -> Result<Plan, String> {
         let workload = protocol.simulation.clients.as_ref().filter(|_| self.has_workload);
         let clients = workload.map_or(0, |clients| usize::from(clients.count)) + 1;
         let nodes = usize::from(self.nodes) + usize::from(self.spares);
@@ -240,7 +240,7 @@ impl<S: TypedService> DirectedTest<S> {
             protocol.set_deployed(&mut plan);
         }
 
-        let schedule = plan.schedule_mut();
+        let schedule = &mut plan.schedule;
         schedule.nodes = nodes as u8;
         schedule.clients = clients as u8;
         schedule.faults.clear();

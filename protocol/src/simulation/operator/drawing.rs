@@ -11,12 +11,10 @@ use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::__private::{OperatorPattern, ProtocolSearch};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
-use seedfast_sim::__private::{
-    OperatorStep, OperatorVerb, PlanKey, RunPlan, TimedFault, TriggerAction, TriggerRule,
-};
+use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey, TriggerAction, TriggerRule};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Target};
+use seedfast_sim::{Fault, Nanos, Plan, Target, Timed};
 use std::ops::Range;
 
 /// The share of the seeds that have an operator. The others stay as they are without one, and keep finding those bugs.
@@ -79,11 +77,11 @@ impl ProtocolPlanner<'_> {
     }
 
     /// Checks that a plan has the spares on which the protocol may rely. Shrinking could cause a stall by removing them.
-    pub(super) fn check_spares(&self, plan: &RunPlan, founders: usize) -> Result<(), String> {
+    pub(super) fn check_spares(&self, plan: &Plan, founders: usize) -> Result<(), String> {
         // Only the plans of seeds have a timeout. A directed test chooses its own spares.
         let is_drawn = plan.has(&PlanKey::TimeoutMillis);
         let needed = founders + FIXED_SPARES.min(self.max_spares(founders));
-        if is_drawn && self.changes_members_itself() && usize::from(plan.schedule().nodes) < needed {
+        if is_drawn && self.changes_members_itself() && usize::from(plan.schedule.nodes) < needed {
             return Err(format!(
                 "the plan lacks the spares of a protocol that chooses its own members: give it {needed} nodes"
             ));
@@ -92,11 +90,11 @@ impl ProtocolPlanner<'_> {
     }
 
     /// Adds the steps and the lost disks to a plan that has its faults.
-    pub(in crate::simulation) fn draw_operations(&self, plan: &mut RunPlan, search: &ProtocolSearch<'_>) {
+    pub(in crate::simulation) fn draw_operations(&self, plan: &mut Plan, search: &ProtocolSearch<'_>) {
         let Some(founders) = plan.get(&PlanKey::Founders) else { return };
-        let all = PeerSet::first(plan.schedule().nodes.into());
+        let all = PeerSet::first(plan.schedule.nodes.into());
         let founders = PeerSet::first(founders as usize);
-        let candidates = self.node_groups(plan.schedule().nodes)[0];
+        let candidates = self.node_groups(plan.schedule.nodes)[0];
         let mut draw = search.draws.of("operator");
         let pattern = search.kind().operator;
         let exposed = self.exposed_to_crashes(all);
@@ -145,7 +143,7 @@ impl ProtocolPlanner<'_> {
             draft.add_timed_steps(&search.window);
             draft.draw.percent(TRIGGERS_PERCENT) && draft.add_triggers(&search.window)
         };
-        let faults = &mut plan.schedule_mut().faults;
+        let faults = &mut plan.schedule.faults;
         // Otherwise the plan does not show when a spare joins, or a member may be exempt from faults.
         if !has_triggers
             && self.operator_changes_members()
@@ -153,7 +151,7 @@ impl ProtocolPlanner<'_> {
         {
             faults.iter_mut().for_each(|timed| draft.aim_at_members(timed));
         }
-        let quiet = |timed: &TimedFault| match timed.fault.effect()? {
+        let quiet = |timed: &Timed| match timed.fault.effect()? {
             StrikeEffect::Quiet { lasts } => Some(timed.at..timed.at + lasts),
             _ => None,
         };
@@ -201,7 +199,7 @@ struct OperationsDraft<'a> {
     /// The nodes that may lose their disks, and whether spares replace them.
     exposed: PeerSet,
     replaces: bool,
-    entries: Vec<TimedFault>,
+    entries: Vec<Timed>,
     /// The assumed members from each time on.
     history: Vec<(Nanos, PeerSet)>,
 }
@@ -225,7 +223,7 @@ impl OperationsDraft<'_> {
     fn add_step(&mut self, at: Nanos, step: OperatorStep) {
         let is_switch = matches!(step.does, OperatorVerb::SwitchOff | OperatorVerb::SwitchOn);
         let node = if is_switch { step.nodes[0] } else { self.usually_a_member().0 };
-        self.entries.push(TimedFault::new(at, PlannedStrike::new(node, StrikeEffect::Operator(step))));
+        self.entries.push(Timed::new(at, PlannedStrike::new(node, StrikeEffect::Operator(step))));
     }
 
     fn add_timed_steps(&mut self, window: &Range<Nanos>) {
@@ -354,7 +352,7 @@ impl OperationsDraft<'_> {
             self.candidates = self.candidates.without(node);
         }
         let lasts = MILLI + 2 * self.soon();
-        self.entries.push(TimedFault::new(at, PlannedStrike::new(node.0, StrikeEffect::Wipe { lasts })));
+        self.entries.push(Timed::new(at, PlannedStrike::new(node.0, StrikeEffect::Wipe { lasts })));
         Some(lasts)
     }
 
@@ -421,17 +419,15 @@ impl OperationsDraft<'_> {
             steps,
             ..TriggerRule::default()
         };
-        self.entries.push(TimedFault::new(
-            window.start,
-            PlannedStrike::new(0, StrikeEffect::Triggers(Box::new(rule))),
-        ));
+        self.entries
+            .push(Timed::new(window.start, PlannedStrike::new(0, StrikeEffect::Triggers(Box::new(rule)))));
         true
     }
 
     /// Moves the outage of a spare that is not about to join to a member.
-    fn aim_at_members(&mut self, timed: &mut TimedFault) {
-        let Some(Fault::Crash { target, .. } | Fault::Pause { target, .. } | Fault::Isolate { target, .. }) =
-            timed.fault.plain_mut()
+    fn aim_at_members(&mut self, timed: &mut Timed) {
+        let (Fault::Crash { target, .. } | Fault::Pause { target, .. } | Fault::Isolate { target, .. }) =
+            &mut timed.fault
         else {
             return;
         };

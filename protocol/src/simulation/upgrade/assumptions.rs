@@ -11,8 +11,8 @@ use crate::types::ADVICE;
 use seedfast_campaign::__private::UPGRADE_FROM;
 use seedfast_campaign::panics::quietly;
 use seedfast_harness::assumptions::{LastingFault, NodeLimit};
-use seedfast_sim::__private::{PlanKey, PlanRun, ProcessCreation, ProcessHost, run_plan};
-use seedfast_sim::{NoTrace, World};
+use seedfast_sim::__private::{PlanKey, ProcessCreation, ProcessHost, run_plan};
+use seedfast_sim::{NoTrace, RunRequest, World};
 use seedfast_typed::__private::TypeShapes;
 use std::any::Any;
 use std::fmt::Debug;
@@ -227,7 +227,7 @@ impl ProtocolPlanner<'_> {
             plan.set(PlanKey::Rollout(String::new()), 0);
             // The first seed reports what is wrong with a protocol that cannot run.
             let Ok(mut scene) = planner.protocol_scene(&plan, seed) else { break };
-            run_plan(&mut World::new(), PlanRun::whole(seed, &plan), None, &mut scene, &mut NoTrace);
+            run_plan(&mut World::new(), RunRequest::whole(seed, &plan), None, &mut scene, &mut NoTrace);
             let builds = scene.running.builds.get().expect("the plan has a rollout");
             if let Some(why) = builds.refusal() {
                 return Err(why);

@@ -12,10 +12,10 @@ use crate::turns::call;
 use crate::turns::description::key;
 use seedfast_boundary::{Geometry, NodeId, ObservationKind, PeerSet};
 use seedfast_campaign::__private::{UPGRADE_FROM, add_note};
-use seedfast_sim::__private::{FailureRecord, PlanKey, RunFault, RunPlan, SceneStrike};
+use seedfast_sim::__private::{FailureRecord, PlanKey, SceneStrike};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Formatted, Seen};
+use seedfast_sim::{Fault, Formatted, Plan, Seen};
 use seedfast_typed::__private::{STEP, split_step};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -68,11 +68,11 @@ impl ProtocolPlanner<'_> {
     /// Gives the nodes of a run their builds, if its plan has a rollout.
     pub(in crate::simulation) fn assign_builds(
         &self,
-        plan: &RunPlan,
+        plan: &Plan,
         seed: u64,
         running: &RunningNodes,
     ) -> Result<(), String> {
-        let rollout = plan.numbers().keys().find_map(|key| match key {
+        let rollout = plan.workload.keys().find_map(|key| match key {
             PlanKey::Rollout(name) => Some(name.clone()),
             _ => None,
         });
@@ -80,7 +80,7 @@ impl ProtocolPlanner<'_> {
         let old = self.simulation.old.as_ref();
         let old =
             old.ok_or_else(|| format!("its nodes begin with an old build: name that with {UPGRADE_FROM}"))?;
-        let all = PeerSet::first(plan.schedule().nodes.into());
+        let all = PeerSet::first(plan.schedule.nodes.into());
         // Shrinking lowers the number, which must not give a founder the new build from its start.
         let new = PeerSet(plan.get(&PlanKey::NewAtStart).unwrap_or_default())
             .and(self.nodes_with_drawn_builds(all, running.members()));
@@ -115,7 +115,7 @@ impl ProtocolPlanner<'_> {
                 .get(&PlanKey::LogCheckpointInterval)
                 .and_then(|n| n.try_into().ok())
                 .unwrap_or(0),
-            has_single_bursts: plan.schedule().turns.burst < OPEN_BURSTS,
+            has_single_bursts: plan.schedule.turns.burst < OPEN_BURSTS,
             progress: progress.into(),
             has_old_events: old.reports.as_ref().is_some_and(|reports| reports.has_events),
             has_old_readiness: old.description.has(key::JUDGES_READINESS),
@@ -126,7 +126,7 @@ impl ProtocolPlanner<'_> {
     }
 
     /// Where this build has its deployed value, the old one has its own. Otherwise it has the nearest that it simulates.
-    fn old_settings(&self, old: &DeployedBuild, plan: &RunPlan) -> BTreeMap<String, u64> {
+    fn old_settings(&self, old: &DeployedBuild, plan: &Plan) -> BTreeMap<String, u64> {
         let is_deployed = plan.get(&PlanKey::DeployedSettings).is_some_and(|number| number > 0);
         let mut values = self.setting_values(plan);
         values.retain(|name, value| {
@@ -196,7 +196,7 @@ impl RunBuilds {
     }
 
     /// Whether an entry of the plan keeps to what the protocol has promised, so that no variation of a plan can exceed it.
-    pub(in crate::simulation) fn admits(&self, fault: &RunFault, members: PeerSet) -> bool {
+    pub(in crate::simulation) fn admits(&self, fault: &Fault, members: PeerSet) -> bool {
         let Some(strike) = fault.strike() else { return true };
         let StrikeEffect::Upgrade { is_rollback, .. } = strike.effect else { return true };
         let node = NodeId(strike.node);

@@ -4,9 +4,9 @@ use super::Rollback;
 use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
-use seedfast_sim::__private::{PlanKey, RunFault, RunPlan, RunSchedule, TimedFault};
+use seedfast_sim::__private::PlanKey;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Impairment, Nanos, Target};
+use seedfast_sim::{Fault, Impairment, Nanos, Plan, Schedule, Target, Timed};
 
 #[derive(Clone, Copy, PartialEq)]
 enum RolloutKind {
@@ -49,7 +49,7 @@ fn draw_steps(kind: RolloutKind, order: Vec<NodeId>, most: usize, draw: &mut Dra
 }
 
 /// Inserts a step by its time. One within a quiet stretch waits for its end.
-fn insert(schedule: &mut RunSchedule, mut at: Nanos, step: RunFault) {
+fn insert(schedule: &mut Schedule, mut at: Nanos, step: Fault) {
     for timed in &schedule.faults {
         if let Some(StrikeEffect::Quiet { lasts }) = timed.fault.effect()
             && (timed.at..=timed.at + lasts).contains(&at)
@@ -59,15 +59,15 @@ fn insert(schedule: &mut RunSchedule, mut at: Nanos, step: RunFault) {
     }
     if schedule.heal_time().is_none_or(|heal| at < heal) {
         let place = schedule.faults.iter().position(|timed| timed.at > at).unwrap_or(schedule.faults.len());
-        schedule.faults.insert(place, TimedFault::new(at, step));
+        schedule.faults.insert(place, Timed::new(at, step));
     }
 }
 
 impl ProtocolPlanner<'_> {
-    pub(in crate::simulation) fn draw_rollout(&self, plan: &mut RunPlan, draws: &Draws) {
+    pub(in crate::simulation) fn draw_rollout(&self, plan: &mut Plan, draws: &Draws) {
         let Some(old) = &self.simulation.old else { return };
         let draw = &mut draws.of("rollout");
-        let all = PeerSet::first(plan.schedule().nodes.into());
+        let all = PeerSet::first(plan.schedule.nodes.into());
         let founders = plan.get(&PlanKey::Founders).map_or(all, |founders| PeerSet::first(founders as usize));
         let choosing = self.nodes_with_drawn_builds(all, founders);
         let new_at_start = PeerSet(draw.between(0, u64::MAX)).and(choosing);
@@ -105,7 +105,7 @@ impl ProtocolPlanner<'_> {
         };
         let [upgraded, returning] = draw_steps(kind, shuffled(nodes, draw), most, draw);
         let timeout = plan.get(&PlanKey::TimeoutMillis).unwrap_or_default().max(100) * MILLI;
-        let schedule = plan.schedule_mut();
+        let schedule = &mut plan.schedule;
         let end = schedule.heal_time().unwrap_or(schedule.end);
         // Most rollouts are early, and most rollbacks late, so that the new build meets most of the faults.
         let middle = end / draw.one_of(if kind == RolloutKind::RolledBack { &[2, 3, 5] } else { &[1, 2, 4] });

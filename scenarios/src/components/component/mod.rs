@@ -85,17 +85,20 @@ impl Scenario for Component {
     fn plan(&self, seed: u64) -> Plan {
         // Nothing happens except that one process starts.
         let schedule = Schedule { nodes: 1, end: 1_000_000, ..Schedule::default() };
-        Plan { workload: (self.numbers)(seed), schedule }
+        Plan {
+            workload: (self.numbers)(seed).into_iter().map(|(name, value)| (name.into(), value)).collect(),
+            schedule,
+        }
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> std::result::Result<Box<dyn Scene>, String> {
         let expected = (self.numbers)(seed);
         let mut numbers: Numbers = self.optional.iter().map(|name| ((*name).to_owned(), 0)).collect();
-        numbers.extend(plan.workload.clone());
+        numbers.extend(plan.workload.iter().map(|(key, value)| (key.to_string(), *value)));
         if let Some(name) = expected.keys().find(|name| !numbers.contains_key(*name)) {
             return Err(format!("the workload of `{}` lacks `{name}`", self.name));
         }
-        if let Some(name) = plan.workload.keys().find(|name| !expected.contains_key(*name)) {
+        if let Some(name) = plan.workload.keys().find(|key| !expected.contains_key(&key.to_string())) {
             return Err(format!("the workload of `{}` has no number called `{name}`", self.name));
         }
         let result = Rc::default();

@@ -24,8 +24,8 @@ use seedfast_core::{Geometry, Instant, NodeId, Process};
 use seedfast_runtime_sim::AsyncNode;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{
-    Cut, Disk, Fault, Formatted, Loss, Nanos, Network, Plan, Progress, Scenario, Scene, Schedule, Target,
-    Timed, Violation,
+    Cut, Disk, Fault, Formatted, Loss, Nanos, Network, Plan, PlanNumbers, Progress, Scenario, Scene,
+    Schedule, Target, Timed, Violation,
 };
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ struct TransportWorkload {
 }
 
 impl TransportWorkload {
-    fn to_plan(self) -> BTreeMap<String, u64> {
+    fn to_plan(self) -> PlanNumbers {
         let TransportWorkload { reconnections, stranger, reformatted, replaced, silent } = self;
         let numbers = [
             ("reconnections", reconnections),
@@ -73,11 +73,13 @@ impl TransportWorkload {
             ("silent", silent),
             ("stranger", stranger),
         ];
-        numbers.map(|(name, number)| (name.to_owned(), number)).into()
+        numbers.map(|(name, number)| (name.into(), number)).into()
     }
 
-    fn from_plan(plan: &BTreeMap<String, u64>) -> Result<Self, String> {
-        let get = |name: &str| plan.get(name).copied().ok_or_else(|| format!("the workload lacks `{name}`"));
+    fn from_plan(plan: &PlanNumbers) -> Result<Self, String> {
+        let get = |name: &str| {
+            plan.get(&name.into()).copied().ok_or_else(|| format!("the workload lacks `{name}`"))
+        };
         if plan.len() > 5 {
             return Err("the workload has numbers that the transport does not use".into());
         }

@@ -6,7 +6,7 @@ use crate::sampler::{MILLI, SECOND};
 use crate::workload::Workload;
 use seedfast_core::WallTime;
 use seedfast_core::paxos::control::Control;
-use seedfast_sim::__private::{BTreeSet, CommandReceiver, RunFault};
+use seedfast_sim::__private::BTreeSet;
 use seedfast_sim::{Fault, Schedule, Target, WALL_EPOCH};
 
 /// The largest drift of a clock that counts as right, in parts per billion.
@@ -30,12 +30,11 @@ impl TimeBound {
                 Fault::Step { target: Target::Node(node), .. } => _ = wrong.insert(*node),
                 Fault::Step { target: Target::Focus, .. } => unnamed += 1,
                 Fault::Drift { drift, .. } if drift.unsigned_abs() > MAX_DRIFT => return None,
-                // A released schedule has triggers and their strikes as commands. They change no clock and no member.
-                fault if RunFault::of_released(fault, CommandReceiver::Process).strike().is_some() => {}
                 // A change of the members may leave one voter, and early timers amount to any drift.
                 Fault::Control { command, .. } if Control::parse(command.as_bytes()).is_none() => {
                     return None;
                 }
+                Fault::Deviation { .. } | Fault::Program { .. } => return None,
                 _ => {}
             }
         }

@@ -39,7 +39,7 @@ impl ElapsedTime {
         let drift = schedule.clocks.iter().map(|clock| clock.drift).chain(changed).fold(0, i64::max);
         let is_compensated =
             workload.unleased_percent == 0 && drift.cast_unsigned() <= workload.clock_drift * 1_000;
-        let is_jump = |fault: &Fault| matches!(Deviation::of(fault), Some(Deviation::Timer { .. }));
+        let is_jump = |fault: &Fault| matches!(fault.deviation(), Some(Deviation::Timer { .. }));
         let jumps = schedule.faults.iter().filter(|timed| is_jump(&timed.fault));
         ElapsedTime {
             jumps: jumps.map(|timed| Instant::from_nanos(timed.at)).collect(),

@@ -4,7 +4,7 @@
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::NodeId;
 use seedfast_core::paxos::Ballot;
-use seedfast_sim::__private::{BTreeMap, CommandReceiver, RunSchedule};
+use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::{Fault, Schedule};
 
 /// The latest term that began.
@@ -24,9 +24,7 @@ impl ExclusiveLeases {
         let is_late = |fault: &Fault| {
             matches!(fault, Fault::Pause { sampled: true, .. } | Fault::Slow { .. } | Fault::Freeze { .. })
         };
-        // Shrinking replaces triggers by strikes, and a released schedule has the pauses of those only as text.
-        let typed = RunSchedule::of_released(schedule, CommandReceiver::Process);
-        (!typed.has_fault(&is_late)).then(Self::default)
+        (!schedule.has_fault(&is_late)).then(Self::default)
     }
 }
 

@@ -22,8 +22,7 @@ use crate::paxos_scene::PaxosScene;
 use crate::probes;
 use crate::workload;
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::{Plan, Probe, Scenario, Scene};
-use std::collections::BTreeMap;
+use seedfast_sim::{Plan, PlanNumbers, Probe, Scenario, Scene};
 
 pub use clocks::CLOCKS;
 pub use crashes::CRASHES;
@@ -104,7 +103,7 @@ impl Scenario for Mix {
         self.scope.map_or_else(|| small_scope::of_plan(self.plan(seed)), |scope| scope())
     }
 
-    fn calm(&self) -> BTreeMap<String, u64> {
+    fn calm(&self) -> PlanNumbers {
         workload::calm().to_plan()
     }
 

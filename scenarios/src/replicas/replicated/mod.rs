@@ -13,8 +13,7 @@ use crate::workload;
 use seedfast_core::machine::{BoxedMachine, Buffered, ChunkedMachine, StateMachine};
 use seedfast_core::random::Random;
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::{Plan, Scenario, Scene};
-use std::collections::BTreeMap;
+use seedfast_sim::{Plan, PlanNumbers, Scenario, Scene};
 use std::sync::Arc;
 
 /// Maximum length of a generated command or query, in bytes. Batches and deadlines are dimensioned for it.
@@ -157,7 +156,7 @@ impl<M> Scenario for Replicated<M> {
         crate::library::small_scope::of_plan(self.plan(seed))
     }
 
-    fn calm(&self) -> BTreeMap<String, u64> {
+    fn calm(&self) -> PlanNumbers {
         // With less padding, the devices could be too small for the state, which is another failure.
         workload::Workload { padding: LONGEST_REQUEST as u64, ..workload::calm() }.to_plan()
     }

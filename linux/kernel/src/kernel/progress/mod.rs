@@ -19,7 +19,8 @@ pub use readiness::RunReadiness;
 
 use crate::kernel::settings::ProgramRole;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::{BTreeMap, RunActivity, TimedFault};
+use seedfast_sim::__private::{BTreeMap, RunActivity};
+use seedfast_sim::Timed;
 use std::cell::{Cell, OnceCell, RefCell};
 
 /// How far a run has come. A seed that continues a shared boot keeps this value, and replaces only the settings. So
@@ -47,7 +48,7 @@ pub struct SwitchLog {
     /// How often the program of each node has started with a second thread.
     pub(super) starts: BTreeMap<u8, u64>,
     /// The switches that have happened, if the settings ask for them.
-    pub recorded: Vec<TimedFault>,
+    pub recorded: Vec<Timed>,
 }
 
 /// How far the recovery from the faults has come.

@@ -8,15 +8,15 @@ use crate::simulation::operator::client::{OperatorClient, OperatorGoal};
 use crate::simulation::operator::{ActionScope, RequestPurpose};
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::__private::FaultBudget;
-use seedfast_sim::__private::{OperatorStep, OperatorVerb, RunFault};
-use seedfast_sim::Nanos;
+use seedfast_sim::__private::{OperatorStep, OperatorVerb};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{Fault, Nanos};
 
 impl OperatedCluster {
     /// Decides whether an entry of the plan takes effect now. `down` returns the nodes that are down or recovering.
     pub(in crate::simulation) fn admit(
         &mut self,
-        fault: &RunFault,
+        fault: &Fault,
         budget: &mut FaultBudget,
         down: &dyn Fn() -> PeerSet,
     ) -> bool {
@@ -70,7 +70,7 @@ impl OperatedCluster {
 
     fn admit_fault(
         &self,
-        fault: &RunFault,
+        fault: &Fault,
         goal: Option<OperatorGoal>,
         budget: &mut FaultBudget,
         down: &dyn Fn() -> PeerSet,

@@ -16,10 +16,10 @@ use crate::simulation::phases::RunPhases;
 use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::__private::FaultBudget;
-use seedfast_sim::__private::{FailureRecord, OperatorStep, OperatorVerb, OperatorWork, PlanKey, RunPlan};
+use seedfast_sim::__private::{FailureRecord, OperatorStep, OperatorVerb, OperatorWork, PlanKey};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{ClientId, ClientInput, ClientOutbox, Nanos};
+use seedfast_sim::{ClientId, ClientInput, ClientOutbox, Nanos, Plan};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
@@ -87,11 +87,11 @@ impl ProtocolPlanner<'_> {
     /// Prepares a run, unless its plan has fixed members and no operator.
     pub(in crate::simulation) fn operated_cluster(
         &self,
-        plan: &RunPlan,
+        plan: &Plan,
         phases: RunPhases,
         running: &Rc<RunningNodes>,
     ) -> Result<Option<OperatedCluster>, String> {
-        let (spec, schedule) = (&self.simulation, plan.schedule());
+        let (spec, schedule) = (&self.simulation, &plan.schedule);
         let steps = schedule.faults.iter().flat_map(|timed| match timed.fault.effect() {
             Some(StrikeEffect::Operator(step)) => std::slice::from_ref(step),
             Some(StrikeEffect::Triggers(rule)) => &rule.steps,

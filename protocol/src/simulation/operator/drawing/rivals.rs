@@ -9,9 +9,9 @@ use super::OperationsDraft;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::__private::RIVALS_TIMEOUTS;
 use seedfast_harness::sampler::MILLI;
-use seedfast_sim::__private::{OperatorStep, TimedFault};
+use seedfast_sim::__private::OperatorStep;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Network};
+use seedfast_sim::{Fault, Nanos, Network, Timed};
 use std::ops::Range;
 
 /// The share of these seeds that first make the size even. Only then can two single changes have disjoint majorities.
@@ -76,8 +76,7 @@ impl OperationsDraft<'_> {
     fn request_at(&mut self, at: Nanos, side: PeerSet, (from, to): (PeerSet, PeerSet), once: bool) {
         if let Some(server) = self.any_of(side.and(self.members).and(self.servers)).filter(|_| from != to) {
             let step = OperatorStep { once, delay: None, ..self.change(from, to) };
-            self.entries
-                .push(TimedFault::new(at, PlannedStrike::new(server.0, StrikeEffect::Operator(step))));
+            self.entries.push(Timed::new(at, PlannedStrike::new(server.0, StrikeEffect::Operator(step))));
         }
     }
 
@@ -85,7 +84,7 @@ impl OperationsDraft<'_> {
         let sides = sides.map(|side| side.iter().map(|node| node.0).collect::<Vec<_>>());
         let strike =
             PlannedStrike::new(sides[0][0], StrikeEffect::Split { sides, lasts: time.end - time.start });
-        self.entries.push(TimedFault::new(time.start, strike));
+        self.entries.push(Timed::new(time.start, strike));
     }
 
     /// On fast links, no drawn time would fall between a vote and the first message of the winner.
@@ -93,6 +92,6 @@ impl OperationsDraft<'_> {
         let latency = (self.timeout / self.draw.one_of(&[4, 8])).min(LONGEST_LATENCY);
         let (network, lasts) = (Network::between(latency / 2, latency), time.end - time.start);
         let slow = Fault::Degrade { from: None, to: Some(node.0), network, lasts };
-        self.entries.push(TimedFault::new(time.start, slow));
+        self.entries.push(Timed::new(time.start, slow));
     }
 }

@@ -1,3 +1,0 @@
-//! The rules over frozen schedules.
-
-pub(crate) mod rules;
