@@ -1,6 +1,5 @@
 //! What the simulator, the server and the replay of a recording all need of a protocol: its nodes and its settings.
 
-use crate::edition::{Edition, EditionDemand};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, Now, Outbox, PeerSet, Process};
 use seedfast_typed::__private::{
@@ -217,8 +216,6 @@ pub(crate) struct ProtocolSetting {
 #[derive(Clone)]
 pub(crate) struct ProtocolDefinition {
     pub(crate) name: &'static str,
-    /// The edition that the program has stated.
-    pub(crate) edition: Option<Edition>,
     pub(crate) groups: Vec<NodeGroup>,
     pub(crate) settings: BTreeMap<&'static str, ProtocolSetting>,
     /// They return the shape of the messages, and those of the requests and responses.
@@ -231,17 +228,13 @@ pub(crate) struct ProtocolDefinition {
     pub(crate) founds_again: bool,
     #[cfg_attr(not(any(feature = "sim", feature = "serve")), allow(dead_code))]
     pub(crate) allows_caught_panics: bool,
+    pub(crate) allows_unready_members: bool,
     pub(crate) messaging: Messaging,
     #[cfg(feature = "sim")]
     pub(crate) intruders: Option<crate::simulation::IntruderPlan>,
 }
 
 impl ProtocolDefinition {
-    /// Whether the program has agreed to a demand.
-    pub(crate) fn has_demand(&self, demand: &EditionDemand) -> bool {
-        self.edition.unwrap_or(Edition::First).has(demand)
-    }
-
     /// Returns the number of nodes that the protocol declares.
     pub(crate) fn size(&self) -> usize {
         self.groups.iter().map(|group| usize::from(group.count)).sum()

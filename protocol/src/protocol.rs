@@ -1,6 +1,5 @@
 //! The builder with which a program describes its protocol.
 
-use crate::Edition;
 use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
@@ -20,7 +19,7 @@ use std::sync::Arc;
 ///
 /// | to state | begin with | feature |
 /// |---|---|---|
-/// | the nodes and their settings | [`new`](Self::new), [`nodes`](Self::nodes), [`setting`](Self::setting), [`edition`](Self::edition) | none |
+/// | the nodes and their settings | [`new`](Self::new), [`nodes`](Self::nodes), [`setting`](Self::setting) | none |
 /// | what the nodes support | [`changes_members`](Self::changes_members), [`ordered_links`](Self::ordered_links) | none |
 /// | what clients and an operator do | [`clients`](Self::clients), [`operator`](Self::operator) | `sim` |
 /// | what must hold | [`specification`](Self::specification), [`invariant`](Self::invariant), [`converges`](Self::converges), [`budget`](Self::budget) | `sim` |
@@ -33,7 +32,6 @@ use std::sync::Arc;
 /// ```no_run
 /// # use seedfast_protocol as seedfast;
 /// # use seedfast::prelude::*;
-/// # use seedfast::Edition;
 /// # use serde::{Deserialize, Serialize};
 /// # #[derive(Debug, Serialize, Deserialize)]
 /// # enum Request { Put(u64, u64), Get(u64) }
@@ -50,7 +48,7 @@ use std::sync::Arc;
 /// #     fn request(&mut self, _: Request, _: ReplyTo, _: &mut Context<'_, Self>) {}
 /// # }
 /// fn main() -> ExitCode {
-///     let store = Protocol::new("store", 3, Store::new).edition(Edition::Second).setting("batch", 64, 1..=8);
+///     let store = Protocol::new("store", 3, Store::new).setting("batch", 64, 1..=8);
 ///     #[cfg(feature = "sim")]
 ///     let store = store
 ///         .clients(3, ClientWorkload::registers(Request::Put, Request::Get, |value| Returned::Value(*value)))
@@ -74,7 +72,6 @@ impl<S> fmt::Debug for Protocol<S> {
         f.debug_struct("Protocol")
             .field("name", &self.definition.name)
             .field("nodes", &self.definition.size())
-            .field("edition", &self.definition.edition)
             .finish_non_exhaustive()
     }
 }
@@ -98,7 +95,6 @@ impl<S: TypedService> Protocol<S> {
     pub(crate) fn empty(name: &'static str) -> Self {
         let definition = ProtocolDefinition {
             name,
-            edition: None,
             groups: Vec::new(),
             settings: BTreeMap::new(),
             peer_shapes: crate::types::peer_shapes::<S>,
@@ -108,6 +104,7 @@ impl<S: TypedService> Protocol<S> {
             recovers_lost_data: false,
             founds_again: false,
             allows_caught_panics: false,
+            allows_unready_members: false,
             messaging: Messaging::default(),
             #[cfg(feature = "sim")]
             intruders: None,
@@ -118,12 +115,6 @@ impl<S: TypedService> Protocol<S> {
             simulation: crate::simulation::SimulationSpec::new(name),
             service: PhantomData,
         }
-    }
-
-    /// States for which [`Edition`] of the checks the protocol was written. Without it, it has those of Seedfast 0.1.6.
-    pub fn edition(mut self, edition: Edition) -> Self {
-        self.definition.edition = Some(edition);
-        self
     }
 
     /// Adds nodes of another type that also serve clients. They get the next ids.
@@ -203,10 +194,17 @@ impl<S: TypedService> Protocol<S> {
 
     /// Declares that a node continues correctly after it has caught a panic or a false contract.
     ///
-    /// By default, a real `TokioNode` stops when one of its tasks panics, and from [`Edition::Second`] on, any caught
-    /// panic fails the seed. With this statement, the real node logs the panic, and reports mention it in a note.
+    /// By default, a real `TokioNode` stops when one of its tasks panics, and any caught panic fails the seed.
+    /// With this statement, the real node logs the panic, and reports mention it in a note.
     pub fn allow_caught_panics(mut self) -> Self {
         self.definition.allows_caught_panics = true;
+        self
+    }
+
+    /// Declares that a healthy member may stay unready, as when only the leader passes `check_readiness`, so that a load
+    /// balancer avoids the others. By default, a seed fails unless all healthy members become ready after the faults.
+    pub fn allow_unready_members(mut self) -> Self {
+        self.definition.allows_unready_members = true;
         self
     }
 
@@ -253,7 +251,7 @@ impl<S: TypedService> Protocol<S> {
 
     /// Declares that a [setting](Self::setting) must never change, and be equal on all nodes, as if the stored data depends
     /// on it. A real node then refuses to start with another value than before, and refuses peers that have one. Without
-    /// this, seeds of [`Edition::Second`] restart nodes with other values.
+    /// this, seeds restart nodes with other values.
     ///
     /// ```
     /// # use seedfast_protocol as seedfast;

@@ -170,6 +170,7 @@ impl RunAccount<'_> {
             rows.push(format!("{label:10}  {line}"));
         }
         rows.extend(self.lasting_conditions(struck, names, end));
+        rows.extend(super::ages::advice(&self.trial.plan));
         rows.extend(violation);
         let heading = self.heading(number);
         if rows.is_empty() { vec![String::new(), format!("  {heading}")] } else { section(&heading, rows) }

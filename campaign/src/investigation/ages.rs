@@ -1,6 +1,7 @@
 //! What makes the cluster of a plan an aged one, in words: its ids, its devices and its uptimes.
 
 use seedfast_boundary::PeerSet;
+use seedfast_harness::assumptions::ClusterAssumption;
 use seedfast_sim::__private::PlanKey;
 use seedfast_sim::{Nanos, Plan};
 
@@ -28,4 +29,20 @@ pub(super) fn describe(plan: &Plan) -> Vec<String> {
         }
     }
     clauses
+}
+
+/// Returns for each of its ages the statement that rules it out. A shrunk plan has only the ages that its failure needs.
+pub(super) fn advice(plan: &Plan) -> Vec<String> {
+    // Only the seeds of a `Protocol` draw ages, and a script has chosen its own.
+    if !plan.has(&PlanKey::EndsReady) || plan.has(&PlanKey::Directed) {
+        return Vec::new();
+    }
+    let violated = ClusterAssumption::ALL.iter().filter(|assumption| assumption.is_violated_by(plan));
+    let row = |assumption: &ClusterAssumption| {
+        let age = assumption.age();
+        format!(
+            "aged        if no real cluster has {age}, declare `assumes(ClusterAssumption::{assumption:?})`"
+        )
+    };
+    violated.map(row).collect()
 }

@@ -6,12 +6,10 @@ mod replica;
 use clocks::VersionVector;
 use replica::CausalOperation::{self, Get, Put};
 use replica::{CausalReplica, CausalRequest, CausalResponse};
-use seedfast::Edition;
 use seedfast::prelude::*;
 
 fn store() -> Protocol<CausalReplica> {
     Protocol::new("causal", 3, CausalReplica::new)
-        .edition(Edition::Second)
         .setting("bug", 0, 0..=0)
         .sizes(2..=5)
         .tolerates(NodeLimit::Minority, LastingFault::ALL)

@@ -31,7 +31,6 @@ pub mod store;
 pub use member::ChainMember;
 
 use manager::ChainManager;
-use seedfast::Edition;
 use seedfast::prelude::*;
 use seedfast_core::{journal, paxos};
 
@@ -48,7 +47,6 @@ const LEASE: Duration = FAILURE_TIMEOUT.over(2);
 /// Describes a chain of `members` nodes, of which one that is up to date must run. The managers have the next ids.
 pub fn protocol(members: u8) -> Protocol<ChainMember> {
     Protocol::new("craq", members, ChainMember::new)
-        .edition(Edition::Second)
         .nodes(MANAGERS, ChainManager::new)
         .formatted_with(|cluster, node, device| {
             journal::format(

@@ -4,7 +4,6 @@ use hbbft::honey_badger::{HoneyBadger, Message, Step};
 use hbbft::{NetworkInfo, Target};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use seedfast::Edition;
 use seedfast::boundary::BufferMut;
 use seedfast::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,7 +126,6 @@ impl StateJudge for HonestNodesJudge {
 
 fn main() -> ExitCode {
     Protocol::without_clients("hbbft", 4, BadgerNode::new)
-        .edition(Edition::Second)
         .ordered_links()
         .setting("keys", 0, 0..=1 << 20)
         // hbbft stores nothing, so no node restarts.

@@ -2,7 +2,6 @@
 
 use raft::StoreRequest::{Cas, Get, Put};
 use raft::simulation::{returned, simulated};
-use seedfast::Edition;
 use seedfast::prelude::*;
 use seedfast::simulation::harness::__private::SEED_KINDS;
 use seedfast::simulation::world::__private::{OperatorVerb, PlanKey, run_plan};
@@ -12,6 +11,7 @@ use seedfast::simulation::world::{Plan, RunRequest, World};
 
 /// The rarest kind has about one seed in 600.
 const MAX_SEEDS: u64 = 20_000;
+const WITH_PARKING: u64 = 2;
 const WITH_REAL_CLIENT: u64 = 3;
 const SETTINGS: [PlanKey; 5] = [
     PlanKey::DeployedSettings,
@@ -36,17 +36,14 @@ fn main() {
         print_first(&key.to_string(), &[&declared, &undeclared()], |plan| plan.has(&key));
     }
     // Raft tolerates no lie, so this node only withholds messages, and no client waits for it.
-    let withholding = raft::protocol()
-        .edition(Edition::First)
-        .byzantine(NodeLimit::AtMost(1), |truth, _| truth)
-        .named("withholding", "");
+    let withholding =
+        raft::protocol().byzantine(NodeLimit::AtMost(1), |truth, _| truth).named("withholding", "");
     print_first(&of_lies.to_string(), &[&withholding], |plan| plan.has(&of_lies));
     print_first("aged cluster", &[&declared], |plan| {
         plan.has(&PlanKey::LateSpares) && plan.vacant_ids().len() > 8 && has_step(plan, OperatorVerb::Grow)
     });
     print_first("changed setting", &[&declared], |plan| has_step(plan, OperatorVerb::Set));
-    let first_edition = undeclared().edition(Edition::First);
-    print_first("seedfast-full-stack", &[&first_edition], |plan| plan.has(&PlanKey::FullStack));
+    print_first("simple client", &[&declared], |plan| plan.get(&PlanKey::FullStack) == Some(WITH_PARKING));
     print_first("real client", &[&declared], |plan| {
         plan.get(&PlanKey::FullStack) >= Some(WITH_REAL_CLIENT) && plan.has(&PlanKey::Founders)
     });

@@ -1,7 +1,6 @@
 //! The `main` that the README shows. CI compiles it with and without the simulator.
 
 use raft::Raft;
-use seedfast::Edition;
 use seedfast::prelude::*;
 #[cfg(feature = "sim")]
 use {
@@ -12,7 +11,6 @@ use {
 
 fn main() -> ExitCode {
     let raft = Protocol::new("raft", 3, Raft::new)
-        .edition(Edition::Second)
         .setting("max-batch", 1024, 1..=16)
         .setting("max-part", 8192, 1..=3)
         .changes_members();

@@ -14,7 +14,6 @@ pub use first::FirstRelease;
 pub use node::{ReleaseHooks, VersionedNode};
 pub use second::SecondRelease;
 
-use seedfast::Edition;
 use seedfast::prelude::*;
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +56,6 @@ fn returned(response: &CellResponse) -> Returned {
 pub fn protocol<R: ReleaseHooks>() -> Protocol<VersionedNode<R>> {
     use CellRequest::{Cas, Get, Put};
     Protocol::new("cells", 3, VersionedNode::new)
-        .edition(Edition::Second)
         .clients(3, ClientWorkload::cas_registers(Put, Get, Cas, returned))
         .unique("one leader in a term", |line| line.after("leads term "))
         .converges("stores are equal", |nodes: &[&VersionedNode<R>]| {

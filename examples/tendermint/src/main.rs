@@ -6,8 +6,8 @@ mod votes;
 
 use messages::ConsensusBody::{Decided, Propose, Wish};
 use messages::{OrderResponse, SignedBody, SignedOrder, VotePhase, sign};
+use seedfast::Liar;
 use seedfast::prelude::*;
-use seedfast::{Edition, Liar};
 use validator::{TendermintValidator, VALIDATORS};
 use votes::VoteSpecification;
 
@@ -38,7 +38,6 @@ fn validators() -> Protocol<TendermintValidator> {
         .operations(40)
         .with_ids(|id, (key, value)| SignedOrder::new((id.client, id.sequence), key, value));
     Protocol::new("tendermint", VALIDATORS, TendermintValidator::new)
-        .edition(Edition::Second)
         .setting("bug", 0, 0..=0)
         .sizes([VALIDATORS])
         .tolerates(NodeLimit::AtMost(1), &[LastingFault::Down])

@@ -4,7 +4,10 @@
 //! reports the impaired nodes to the judges. So no shrunk, varied or edited plan can leave the assumptions.
 
 pub(crate) mod budget;
+mod cluster;
 pub(crate) mod declared;
+
+pub use cluster::{ClusterAssumption, MAX_USUAL_UPTIME};
 
 use crate::sampler::generic::FaultFamily;
 use seedfast_boundary::PeerSet;

@@ -2,7 +2,7 @@
 
 use super::byzantine::{Liar, LieMaker};
 use super::planner::ProtocolPlanner;
-use super::{DeployedBuild, Rollback};
+use super::{ClusterAssumption, DeployedBuild, Rollback};
 use crate::Protocol;
 use crate::definition::NodeGroup;
 use seedfast_boundary::id::MAX_NODES;
@@ -103,6 +103,23 @@ impl<S: TypedService> Protocol<S> {
         self
     }
 
+    /// States that every real cluster keeps a property of a new one. Seeds then leave out the age that contradicts it, and
+    /// reports list that age as `not tested`. Real nodes do not enforce it. A further call adds its assumption.
+    ///
+    /// ```
+    /// # use seedfast_protocol as seedfast;
+    /// use seedfast::ClusterAssumption;
+    /// use seedfast::prelude::*;
+    ///
+    /// fn mirrored<S: TypedService>(protocol: Protocol<S>) -> Protocol<S> {
+    ///     protocol.assumes(ClusterAssumption::EqualDevices)
+    /// }
+    /// ```
+    pub fn assumes(mut self, assumption: ClusterAssumption) -> Self {
+        self.simulation.cluster_assumptions.insert(assumption);
+        self
+    }
+
     /// States how long a node may return to the program of `--upgrade-from`. The default is
     /// [`UntilAllUpgraded`](Rollback::UntilAllUpgraded).
     pub fn rollback(mut self, rule: impl Fn(&DeployedBuild) -> Rollback + Send + Sync + 'static) -> Self {
@@ -118,17 +135,26 @@ impl ProtocolPlanner<'_> {
         if assumptions.allows_size(size) { size } else { assumptions.sizes[0] }
     }
 
-    /// Says in one line what no seed tests for lack of a declaration, or of an old program.
+    /// Says in one line what no seed tests: because a statement rules it out, or for lack of a statement or an old program.
     pub(super) fn untested(&self) -> Option<String> {
-        const UPGRADES: &str = "upgrades, which need `--upgrade-from`";
-        let replaces_nodes = self.operator_changes_members() && !self.definition.recovers_lost_data;
-        let undeclared =
-            self.simulation.assumptions.untested(self.definition.groups.len() == 1, replaces_nodes);
-        match (undeclared, &self.simulation.old) {
-            (Some(line), Some(_)) => Some(line + " in both builds"),
-            (Some(line), None) => Some(format!("{line}; {UPGRADES}")),
-            (None, old) => old.is_none().then(|| UPGRADES.to_owned()),
+        let spec = &self.simulation;
+        let mut ruled_out: Vec<&str> = spec.cluster_assumptions.iter().map(|stated| stated.age()).collect();
+        if self.definition.allows_unready_members {
+            ruled_out.push("readiness");
         }
+
+        let mut clauses = Vec::new();
+        if !ruled_out.is_empty() {
+            clauses.push(format!("{}, as declared", ruled_out.join(", ")));
+        }
+        let replaces_nodes = self.operator_changes_members() && !self.definition.recovers_lost_data;
+        if let Some(line) = spec.assumptions.untested(self.definition.groups.len() == 1, replaces_nodes) {
+            clauses.push(if spec.old.is_some() { line + " in both builds" } else { line });
+        }
+        if spec.old.is_none() {
+            clauses.push("upgrades, which need `--upgrade-from`".to_owned());
+        }
+        (!clauses.is_empty()).then(|| clauses.join("; "))
     }
 
     /// Returns the nodes of each type.

@@ -13,7 +13,6 @@ use super::nodes::RunningNodes;
 use super::phases::{PINNED, RunPhases};
 use super::planner::ProtocolPlanner;
 use super::scene::{ProtocolScene, extension};
-use crate::edition::{CAUGHT_PANICS, READINESS};
 use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{Geometry, Media, NodeId, PeerSet};
 use seedfast_campaign::__private::TimeScale;
@@ -154,7 +153,8 @@ impl Scenario for ProtocolPlanner<'_> {
         self.draw_full_stack(&mut plan, &draws);
         self.draw_link_timeout(&mut plan, &draws);
         self.draw_ages(&mut plan, &draws);
-        self.demand_readiness(&mut plan);
+        // The wait for readiness can extend a run, so a stored plan without this key keeps its trace.
+        plan.set(PlanKey::EndsReady, 0);
         // Other judges than those of lines extend a run until they are satisfied.
         if !spec.processes.judges.is_empty() {
             plan.schedule.end += RunPhases::of(spec, &plan).grace;
@@ -191,6 +191,7 @@ impl ProtocolPlanner<'_> {
         let founders = plan.get(&PlanKey::Founders).map_or(all, |founders| founders.min(all.into()) as u8);
         self.check_declarations()?;
         self.check_byzantine(plan)?;
+        self.check_ages(plan)?;
         self.check_sizes(founders, plan.schedule.clients)?;
         if all > founders {
             plan.schedule.check()?;
@@ -205,13 +206,11 @@ impl ProtocolPlanner<'_> {
         observer.grace = phases.grace;
         let (nodes, founders) = (existing_nodes(plan), PeerSet::first(founders.into()));
 
-        host.panics
-            .are_failures
-            .set(self.definition.has_demand(&CAUGHT_PANICS) && !self.definition.allows_caught_panics);
+        host.panics.are_failures.set(!self.definition.allows_caught_panics);
         let judges = RunningJudges {
             of_states: spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect(),
             specifications: spec.specifications.clone(),
-            demands_readiness: plan.has(&PlanKey::EndsReady) && self.definition.has_demand(&READINESS),
+            demands_readiness: plan.has(&PlanKey::EndsReady) && !self.definition.allows_unready_members,
         };
         host.options.set(HostedRunOptions {
             has_conditions_first: plan.has(&PlanKey::ConditionsFirst),

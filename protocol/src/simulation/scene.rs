@@ -14,11 +14,11 @@ use super::slow_settings::SlowSettings;
 use super::upgrade::RunBuilds;
 use super::watched::WatchedProcess;
 use crate::definition::ProtocolDefinition;
-use crate::{Edition, NodeConfig, NodeOrigin};
+use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{
     Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
 };
-use seedfast_campaign::__private::{TimeScale, add_note};
+use seedfast_campaign::__private::TimeScale;
 use seedfast_harness::__private::{FaultBudget, ProcessObserver};
 use seedfast_sim::__private::{
     DeviceCopier, FailureRecord, NodeTraffic, OperatorWork, ProcessHost, StormThreshold,
@@ -397,13 +397,10 @@ impl Scene for ProtocolScene {
             self.running.byzantine_evidence(evidence, self.is_searched);
         }
         if let Some(cluster) = &self.operated {
-            cluster.evidence(&self.definition, evidence);
+            cluster.evidence(evidence);
         }
         if let Some(slow) = &self.slow_settings {
             slow.evidence(evidence);
-        }
-        if self.definition.edition.is_none() {
-            add_note(evidence, "edition", &Edition::advice());
         }
         if let Some(line) = &self.untested {
             evidence.set_untested(line.clone());

@@ -68,7 +68,9 @@ impl ProtocolScene {
             let (node, why) = self.unready_member()?;
             let what =
                 format!("the member {node} is not ready after {recovery:?} {faults}: {}", one_line(&why));
-            let failure = FailureRecord { node: Some(node.0), ..FailureRecord::new("readiness", what) };
+            let remark = "\nif a healthy member may stay unready, declare `allow_unready_members`".to_owned();
+            let failure =
+                FailureRecord { node: Some(node.0), remark, ..FailureRecord::new("readiness", what) };
             return Some((failure, TimeDependence::Deadline));
         };
         let calm =

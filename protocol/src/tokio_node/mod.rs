@@ -40,7 +40,7 @@ const MAX_UNREAD_MESSAGES: usize = 65_536;
 /// ```no_run
 /// # use seedfast_protocol as seedfast;
 /// use seedfast::prelude::*;
-/// use seedfast::{Edition, TokioHandle, TokioNode, TokioProcess};
+/// use seedfast::{TokioHandle, TokioNode, TokioProcess};
 /// use std::cell::Cell;
 /// use std::error::Error;
 ///
@@ -70,7 +70,6 @@ const MAX_UNREAD_MESSAGES: usize = 65_536;
 ///
 /// fn main() -> ExitCode {
 ///     Protocol::without_clients("members", 3, |_| TokioNode::new(Member::default()))
-///         .edition(Edition::Second)
 ///         .converges("all are known", |nodes: &[&TokioNode<Member>]| {
 ///             nodes.iter().all(|node| node.state().0.get().len() == 3)
 ///         })

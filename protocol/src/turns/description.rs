@@ -2,7 +2,6 @@
 
 use super::{FactWriter, ReceivedFacts, take_text};
 use crate::definition::{ProtocolDefinition, ProtocolSetting};
-use crate::edition::{CAUGHT_PANICS, READINESS};
 use seedfast_boundary::codec::{Malformed, Reader, Write};
 use std::collections::BTreeMap;
 
@@ -21,9 +20,9 @@ pub(crate) mod key {
     pub(crate) const ORDERED_LINKS: &str = "ordered_links";
     pub(crate) const CHANGES_MEMBERS: &str = "changes_members";
     pub(crate) const RECOVERS_LOST_DATA: &str = "recovers_lost_data";
-    /// Its edition counts a caught panic as a failure.
+    /// Its own seeds notice caught panics. A deployed build of 0.1.7 may lack it.
     pub(crate) const JUDGES_CAUGHT_PANICS: &str = "judges_caught_panics";
-    /// Its edition requires its nodes to end ready.
+    /// Its own seeds require its nodes to end ready.
     pub(crate) const JUDGES_READINESS: &str = "judges_readiness";
     pub(crate) const ALLOW_CAUGHT_PANICS: &str = "allow_caught_panics";
     // Only a build with `sim` has the others.
@@ -58,9 +57,9 @@ impl BuildDescription {
         description.set_flag(key::ORDERED_LINKS, definition.messaging.is_ordered);
         description.set_flag(key::CHANGES_MEMBERS, definition.changes_members);
         description.set_flag(key::RECOVERS_LOST_DATA, definition.recovers_lost_data);
-        description.set_flag(key::JUDGES_CAUGHT_PANICS, definition.has_demand(&CAUGHT_PANICS));
+        description.set_flag(key::JUDGES_CAUGHT_PANICS, true);
         description.set_flag(key::ALLOW_CAUGHT_PANICS, definition.allows_caught_panics);
-        description.set_flag(key::JUDGES_READINESS, definition.has_demand(&READINESS));
+        description.set_flag(key::JUDGES_READINESS, !definition.allows_unready_members);
         for (name, setting) in &definition.settings {
             description.settings.insert((*name).to_owned(), setting.clone());
         }

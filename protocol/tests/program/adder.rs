@@ -1,7 +1,7 @@
 //! A node on Tokio that adds each request to a durable sum, after a sleep and a message to itself.
 
 use seedfast_protocol::prelude::*;
-use seedfast_protocol::{Edition, TokioHandle, TokioNode, TokioProcess};
+use seedfast_protocol::{TokioHandle, TokioNode, TokioProcess};
 use std::error::Error;
 use std::time::Duration;
 
@@ -65,7 +65,5 @@ impl TokioProcess for TokioSink {
 }
 
 pub(crate) fn adder() -> Protocol<TokioNode<TokioAdder>> {
-    Protocol::new("tally", 1, |_| TokioNode::new(TokioAdder))
-        .nodes(2, |_| TokioNode::new(TokioSink))
-        .edition(Edition::Second)
+    Protocol::new("tally", 1, |_| TokioNode::new(TokioAdder)).nodes(2, |_| TokioNode::new(TokioSink))
 }

@@ -1,7 +1,7 @@
 //! Two types of nodes that number their messages on ordered links, in an old and a new build. They have no clients.
 
+use seedfast_protocol::NoClients;
 use seedfast_protocol::prelude::*;
-use seedfast_protocol::{Edition, NoClients};
 use std::collections::BTreeMap;
 
 pub(crate) struct Pinger<const TYPE: u8> {
@@ -58,7 +58,6 @@ fn pingers(trouble: fn(&NodeConfig) -> u64) -> Protocol<NoClients<Pinger<0>>> {
         received: BTreeMap::new(),
     })
     .nodes(1, |_| Pinger::<1> { trouble: 0, sent: 0, received: BTreeMap::new() })
-    .edition(Edition::Second)
     .ordered_links()
 }
 

@@ -4,7 +4,7 @@ use crate::commands::command;
 use crate::directed::failures::{fails, replays};
 use crate::guild::{GuildMistake, guild};
 use crate::{run, violation_of, violations};
-use seedfast_protocol::Edition;
+use seedfast_protocol::ClusterAssumption::{self, ConsecutiveIds, EqualDevices, ShortUptimes};
 use seedfast_protocol::prelude::*;
 
 const MISTAKES: [(GuildMistake, &str, &str); 8] = [
@@ -23,19 +23,17 @@ const MISTAKES: [(GuildMistake, &str, &str); 8] = [
 ];
 
 #[test]
-fn only_the_second_edition_finds_each_mistake() {
+fn seeds_find_each_mistake() {
     for (mistake, invariant, words) in MISTAKES {
-        let what = violation_of(&guild(mistake, Edition::Second).full_stack_percent(0), invariant);
+        let what = violation_of(&guild(mistake).full_stack_percent(0), invariant);
         assert!(what.contains(words), "{what}");
-        let first = guild(mistake, Edition::First).full_stack_percent(0);
-        assert_eq!(violations(&first, 15).next(), None, "{mistake:?}");
     }
 }
 
 #[test]
 fn a_correct_protocol_holds_at_every_age() {
     let folder = tempfile::tempdir().unwrap();
-    let correct = guild(GuildMistake::None, Edition::Second).allow_warning("no-judges").full_stack_percent(0);
+    let correct = guild(GuildMistake::None).allow_warning("no-judges").full_stack_percent(0);
     let report =
         command(correct, "run --jobs 1 --seeds 0..80 --strict --out", folder.path().to_str().unwrap(), 0);
     for age in
@@ -47,7 +45,7 @@ fn a_correct_protocol_holds_at_every_age() {
 
 #[test]
 fn the_full_stack_has_long_uptimes_and_the_present_members() {
-    let stacked = |mistake| guild(mistake, Edition::Second).full_stack_percent(100);
+    let stacked = |mistake| guild(mistake).full_stack_percent(100);
     assert!(violation_of(&stacked(GuildMistake::CountsMillisIn32Bits), "panic").contains("32Bits"));
     let stranded = stacked(GuildMistake::GreetsFounders);
     let has_ages = |seed: &u64| !stranded.plan(*seed).vacant_ids().is_empty();
@@ -57,9 +55,56 @@ fn the_full_stack_has_long_uptimes_and_the_present_members() {
 
 #[test]
 fn no_seed_changes_a_fixed_setting() {
-    let fixed = guild(GuildMistake::AssumesOneSetting, Edition::Second).fixed_setting("buckets");
+    let fixed = guild(GuildMistake::AssumesOneSetting).fixed_setting("buckets");
     assert_eq!(violations(&fixed, 60).next(), None);
     fails(fixed.directed(), "`buckets` is fixed", |cluster| cluster.change_setting(0, "buckets", 2));
+}
+
+#[test]
+fn an_assumption_rules_out_only_its_age_and_the_report_says_so() {
+    let cases = [
+        (GuildMistake::HasTenIds, ConsecutiveIds, "sparse ids"),
+        (GuildMistake::AssumesEqualDevices, EqualDevices, "unequal devices"),
+        (GuildMistake::AssumesOneDeviceSize, EqualDevices, "unequal devices"),
+        (GuildMistake::CountsMillisIn32Bits, ShortUptimes, "long uptimes"),
+    ];
+    for (mistake, assumption, age) in cases {
+        let folder = tempfile::tempdir().unwrap();
+        let out = folder.path().to_str().unwrap();
+        let protocol = || guild(mistake).allow_warning("no-judges").full_stack_percent(0);
+        let mut with_others = protocol();
+        for &other in ClusterAssumption::ALL {
+            if other != assumption {
+                with_others = with_others.assumes(other);
+            }
+        }
+        let failed = command(with_others, "run --jobs 1 --seeds 0..80 --out", out, 1);
+        assert!(
+            failed.contains(&format!("declare `assumes(ClusterAssumption::{assumption:?})`")),
+            "{failed}"
+        );
+
+        let mut files =
+            std::fs::read_dir(&folder).unwrap().map(|file| file.unwrap().path().display().to_string());
+        let bundle = files.find(|file| file.ends_with("-shrunk.repro")).unwrap();
+        let refused = command(protocol().assumes(assumption), "replay", &bundle, 2);
+        assert!(refused.contains(&format!("it has {age}, and the protocol assumes")), "{refused}");
+
+        let held =
+            command(protocol().assumes(assumption), "run --jobs 1 --seeds 0..80 --strict --out", out, 0);
+        assert!(held.contains(&format!("not tested   {age}, as declared;")), "{held}");
+    }
+}
+
+#[test]
+fn a_protocol_may_declare_that_members_stay_unready() {
+    let protocol = guild(GuildMistake::TakesOriginForRole).allow_warning("no-judges").full_stack_percent(0);
+    assert!(violation_of(&protocol, "readiness").contains("declare `allow_unready_members`"));
+
+    let folder = tempfile::tempdir().unwrap();
+    let line = "run --jobs 1 --seeds 0..80 --strict --out";
+    let report = command(protocol.allow_unready_members(), line, folder.path().to_str().unwrap(), 0);
+    assert!(report.contains("not tested   readiness, as declared;"), "{report}");
 }
 
 #[test]
@@ -71,7 +116,7 @@ fn an_age_is_shrunk_named_and_replayed() {
         (GuildMistake::CountsMillisIn32Bits, "has been up for 5"),
     ] {
         let folder = tempfile::tempdir().unwrap();
-        let protocol = || guild(mistake, Edition::Second).full_stack_percent(0);
+        let protocol = || guild(mistake).full_stack_percent(0);
         let report =
             command(protocol(), "run --jobs 1 --seeds 0..200 --out", folder.path().to_str().unwrap(), 1);
         assert!(report.contains(words), "{report}");
@@ -85,7 +130,7 @@ fn an_age_is_shrunk_named_and_replayed() {
 
 #[test]
 fn a_script_grows_a_device_and_changes_a_setting() {
-    let test = |mistake| guild(mistake, Edition::Second).directed();
+    let test = |mistake| guild(mistake).directed();
     test(GuildMistake::None).run(|cluster| {
         cluster.run_for(Duration::from_secs(1));
         let before = cluster.node(1).record();
@@ -109,7 +154,7 @@ fn a_script_grows_a_device_and_changes_a_setting() {
             cluster.grow(1, 2 << 20);
         },
     );
-    replays(guild(GuildMistake::AssumesOneDeviceSize, Edition::Second), &report);
+    replays(guild(GuildMistake::AssumesOneDeviceSize), &report);
     fails(test(GuildMistake::None), "cannot shrink", |cluster| cluster.grow(0, 1 << 19));
     fails(test(GuildMistake::None), "a multiple of 4 KiB", |cluster| cluster.grow(0, 3_000_000));
     fails(test(GuildMistake::None), "has no setting `size`", |cluster| cluster.change_setting(0, "size", 1));

@@ -6,7 +6,7 @@ use crate::committee::{CommitteeMode, CommitteeResponse, fixed_committee};
 use crate::directed::failures::{fails, replays};
 use crate::run;
 use seedfast_protocol::prelude::*;
-use seedfast_protocol::{BrokenRule, Edition, Liar, RuleChecker, Specification};
+use seedfast_protocol::{BrokenRule, Liar, RuleChecker, Specification};
 use seedfast_sim::__private::{LieRule, LieVerb};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{Fault, Impairment, Target};
@@ -111,7 +111,6 @@ fn honest_choir() -> Protocol<ChoirNode> {
         ..ChoirNode::default()
     };
     Protocol::new("choir", 4, node)
-        .edition(Edition::Second)
         .setting("asserts", 0, 0..=0)
         .faults_for(Duration::from_secs(1))
         .invariant("none is corrupt", |nodes: &[&ChoirNode]| nodes.iter().all(|node| !node.is_corrupt))

@@ -1,7 +1,6 @@
 //! Panics that a node catches, and remedies that fit a protocol.
 
 use crate::commands::command;
-use seedfast_protocol::Edition;
 use seedfast_protocol::prelude::*;
 use std::panic::catch_unwind;
 
@@ -50,9 +49,9 @@ fn report(protocol: Runners, code: u8) -> String {
 }
 
 #[test]
-fn in_the_second_edition_a_caught_panic_fails_the_seed_in_both_worlds() {
+fn a_caught_panic_fails_the_seed_in_both_worlds() {
     for percent in [0, 100] {
-        let text = report(runners(asserts).edition(Edition::Second).full_stack_percent(percent), 1);
+        let text = report(runners(asserts).full_stack_percent(percent), 1);
         assert!(text.contains("panic  n1: the task's assertion (caught.rs:"), "{text}");
         assert!(text.contains("`allow_caught_panics`"), "{text}");
     }
@@ -61,7 +60,7 @@ fn in_the_second_edition_a_caught_panic_fails_the_seed_in_both_worlds() {
 #[test]
 fn a_caught_contract_keeps_its_name() {
     let task = |node| invariant!("in-a-task", node != NodeId(1), "it is false");
-    let text = report(runners(task).edition(Edition::Second), 1);
+    let text = report(runners(task), 1);
     assert!(text.contains("in-a-task  n1: contract in-a-task"), "{text}");
 }
 
@@ -71,33 +70,33 @@ fn a_panic_that_a_constructor_catches_counts_too() {
         let node = config.node;
         TaskRunner { task: |_| (), has_failed: catch_unwind(|| asserts(node)).is_err(), ticks: 0 }
     });
-    assert!(report(protocol.edition(Edition::Second), 1).contains("n1: the task's assertion"));
+    assert!(report(protocol, 1).contains("n1: the task's assertion"));
 }
 
 #[test]
-fn otherwise_it_is_a_note_that_changes_neither_the_verdict_nor_the_trace() {
+fn an_allowed_one_is_a_note_that_changes_neither_the_verdict_nor_the_trace() {
     let hash = |protocol: Runners| {
         let text = command(protocol, "replay tasks", "1", 0);
         text.lines().find(|line| line.starts_with("  trace")).unwrap().to_owned()
     };
-    for protocol in [runners(asserts), runners(asserts).edition(Edition::Second).allow_caught_panics()] {
-        assert_eq!(hash(protocol.clone()), hash(runners(|_| ())));
-        let text = report(protocol.clone(), 0);
-        assert!(text.contains("caught panic (4 seeds): n1: the task's assertion"), "{text}");
-        let events = command(protocol, "replay tasks 1", "--verbose", 0);
-        assert!(events.contains("PANIC caught in n1: the task's assertion"), "{events}");
-    }
-    assert!(!report(runners(|_| ()).edition(Edition::Second), 0).contains("panic"));
+    let protocol = runners(asserts).allow_caught_panics();
+    assert_eq!(hash(protocol.clone()), hash(runners(|_| ())));
+    let text = report(protocol.clone(), 0);
+    assert!(text.contains("caught panic (4 seeds): n1: the task's assertion"), "{text}");
+    let events = command(protocol, "replay tasks 1", "--verbose", 0);
+    assert!(events.contains("PANIC caught in n1: the task's assertion"), "{events}");
+    assert!(!report(runners(|_| ()), 0).contains("panic"));
 }
 
 #[test]
 fn the_report_of_a_later_symptom_shows_the_panic_and_keeps_its_kind() {
     let is_fine = |nodes: &[&TaskRunner]| nodes.iter().all(|node| !node.has_failed || node.ticks < 25);
-    let text = report(runners(asserts).invariant("tasks run", is_fine), 1);
+    let text = report(runners(asserts).allow_caught_panics().invariant("tasks run", is_fine), 1);
     assert!(text.contains("note: a panic was caught earlier, in n1: the task's assertion"), "{text}");
     assert!(text.contains("logs: PANIC caught in n1"), "{text}");
 
-    let known = runners(asserts).invariant("tasks run", is_fine).known("a test", "assertion");
+    let known =
+        runners(asserts).allow_caught_panics().invariant("tasks run", is_fine).known("a test", "assertion");
     report(known, 1);
 }
 

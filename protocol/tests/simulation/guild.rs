@@ -1,6 +1,5 @@
 //! A protocol whose lowest member decides the next members. Each of its mistakes shows only in an aged cluster, or to a host.
 
-use seedfast_protocol::Edition;
 use seedfast_protocol::prelude::*;
 use serde::{Deserialize, Serialize};
 
@@ -142,7 +141,7 @@ impl TypedService for Guild {
     }
 }
 
-pub(crate) fn guild(mistake: GuildMistake, edition: Edition) -> Protocol<Guild> {
+pub(crate) fn guild(mistake: GuildMistake) -> Protocol<Guild> {
     let node = move |config: &NodeConfig| Guild {
         mistake,
         config: config.clone(),
@@ -152,7 +151,6 @@ pub(crate) fn guild(mistake: GuildMistake, edition: Edition) -> Protocol<Guild> 
         greeted: PeerSet::EMPTY,
     };
     Protocol::new("guild", 3, node)
-        .edition(edition)
         .setting("buckets", 4, 1..=8)
         .changes_members()
         .operator(Operator::member_sets(|members| members))

@@ -10,7 +10,6 @@ mod commits;
 mod committee;
 mod costs;
 mod directed;
-mod editions;
 mod edits;
 mod gossip;
 mod guild;

@@ -6,6 +6,7 @@ use crate::committee::CommitteeMode::{
 };
 use crate::committee::CommitteeRequest::{self, Add, Inspect, Invite, Members, Ping, Promote, Remove};
 use crate::committee::{Committee, CommitteeResponse, fixed_committee};
+use crate::gossip::{Quirk, gossip};
 use crate::regressions::is_isolated;
 use crate::{run, violation_of};
 use seedfast_protocol::prelude::*;
@@ -274,4 +275,14 @@ fn mistakes_are_named() {
 #[should_panic = "the operator's action `invite` needs a name of its own"]
 fn two_actions_cannot_share_a_name() {
     _ = operated(Plain, Operator::new().action("invite", Invite).node_action("invite", Inspect));
+}
+
+#[test]
+fn a_request_of_the_operator_that_any_password_may_send_is_a_warning() {
+    let operated = gossip(Quirk::None, 100).operator(Operator::new().cluster_action("raise", || 1_000));
+    let folder = tempfile::tempdir().unwrap();
+    let (line, out) = ("run --jobs 1 --seeds 0..20 --strict --out", folder.path().to_str().unwrap());
+    let text = command(operated.clone(), line, out, 1);
+    assert!(text.contains("not-administrative") && text.contains("example      1000"), "{text}");
+    command(operated.allow_warning("not-administrative"), line, out, 0);
 }

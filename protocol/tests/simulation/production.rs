@@ -3,7 +3,6 @@
 use crate::commands::command;
 use crate::primary::{Bug, Database, Request, primary, with_registers};
 use crate::{violation_of, violations};
-use seedfast_protocol::Edition;
 use seedfast_protocol::prelude::*;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -75,7 +74,7 @@ fn the_full_stack_judges_and_describes_a_protocol() {
 }
 
 #[test]
-fn the_second_edition_runs_the_real_client_in_the_full_stack() {
+fn the_full_stack_runs_the_real_client() {
     // The model needs to know which attempts have arrived, and it notices a request that is executed twice.
     let counter = |bug| {
         let workload = ClientWorkload::modelled(Database::default(), |draw| {
@@ -83,16 +82,15 @@ fn the_second_edition_runs_the_real_client_in_the_full_stack() {
         });
         primary(bug).clients(3, workload.operations(40)).full_stack_percent(100)
     };
-    let text = report(counter(Bug::None).edition(Edition::Second), "--seeds 0..40 --strict", 0);
+    let text = report(counter(Bug::None), "--seeds 0..40 --strict", 0);
     for part in ["real client", "redirects", "overdue responses", "strangers refused"] {
         assert!(text.contains(part), "{part}: {text}");
     }
-    assert!(!report(counter(Bug::None).edition(Edition::First), "--seeds 0..2", 0).contains("real client"));
 
-    assert!(violations(&counter(Bug::Amnesia).edition(Edition::Second), 50).next().is_some());
-    let stalled = counter(Bug::Stall).edition(Edition::Second);
+    assert!(violations(&counter(Bug::Amnesia), 50).next().is_some());
+    let stalled = counter(Bug::Stall);
     assert!(violations(&stalled, 50).any(|found| found.what.contains("node 0 at n0:8300: timed out")));
-    let mistyped = counter(Bug::WrongType).edition(Edition::Second);
+    let mistyped = counter(Bug::WrongType);
     assert!(violation_of(&mistyped, "response").contains("use `cx.respond`"));
 }
 

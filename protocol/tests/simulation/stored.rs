@@ -3,7 +3,6 @@
 mod task;
 
 use crate::commands::command;
-use seedfast_protocol::Edition;
 use seedfast_protocol::prelude::*;
 use seedfast_testkit::pins::assert_replay_pinned;
 use std::panic::catch_unwind;
@@ -54,7 +53,7 @@ fn assert_pinned(protocol: impl Scenario + 'static, file: &str) {
 #[test]
 fn a_bundle_that_ended_at_a_caught_panic_still_does() {
     for file in ["caught-panic-0.1.7.repro", "caught-panic-explored-0.1.7.repro"] {
-        assert_pinned(tasks().edition(Edition::Second), file);
+        assert_pinned(tasks(), file);
     }
 }
 

@@ -6,7 +6,7 @@ mod adder;
 use crate::commands::command;
 use crate::{violation_of, violations};
 use seedfast_protocol::prelude::*;
-use seedfast_protocol::{Edition, PeerEvent, TokioHandle, TokioNode, TokioProcess};
+use seedfast_protocol::{PeerEvent, TokioHandle, TokioNode, TokioProcess};
 use std::cell::Cell;
 use std::error::Error;
 use std::pin::Pin;
@@ -60,7 +60,7 @@ const TICK: Duration = Duration::from_millis(50);
 
 #[track_caller]
 fn assert_holds(protocol: AsyncCases, seeds: u64) {
-    let violation = violations(&protocol.edition(Edition::Second), seeds).next();
+    let violation = violations(&protocol, seeds).next();
     assert_eq!(violation.map(|violation| violation.what), None);
 }
 
@@ -195,7 +195,7 @@ fn an_error_of_the_function_and_a_panic_of_a_task_fail_the_seed() {
     let what = violation_of(&running!(|_| { "x".parse::<u8>()? }), "panic");
     assert!(what.contains("`TokioProcess::run` has failed: invalid digit"), "{what}");
     let protocol = running!(|_| { tokio::spawn(async { panic!("in a task") }) });
-    assert!(violation_of(&protocol.edition(Edition::Second), "panic").contains("in a task"));
+    assert!(violation_of(&protocol, "panic").contains("in a task"));
     let twice = running!(|node| { (node.open_log::<u8, ()>().await, node.open_log::<u8, ()>().await) });
     assert!(violation_of(&twice, "panic").contains("`open_log` was called twice"));
 }

@@ -5,11 +5,10 @@ mod node;
 mod simulation;
 
 use node::RegisterNode;
-use seedfast::Edition;
 use seedfast::prelude::*;
 
 fn protocol() -> Protocol<RegisterNode> {
-    Protocol::new("@NAME@", 3, |_| RegisterNode::default()).edition(Edition::Second)
+    Protocol::new("@NAME@", 3, |_| RegisterNode::default())
 }
 
 fn main() -> ExitCode {

@@ -1,7 +1,7 @@
 //! utp-rs, a transport over datagrams. Node 0 sends some files to node 1, each over a connection of its own.
 
 use seedfast::prelude::*;
-use seedfast::{Edition, TokioHandle, TokioNode, TokioProcess};
+use seedfast::{TokioHandle, TokioNode, TokioProcess};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -124,7 +124,6 @@ impl TokioProcess for UtpEndpoint {
 
 fn main() -> ExitCode {
     Protocol::without_clients("utp", 2, |_| TokioNode::new(UtpEndpoint::default()))
-        .edition(Edition::Second)
         // The files are only in memory.
         .faults(&[FaultFamily::Messages, FaultFamily::Partitions, FaultFamily::Pauses])
         // A connection may be idle for a minute before the sender begins another.

@@ -12,9 +12,9 @@ mod restarts;
 use super::phases::RunPhases;
 use super::planner::ProtocolPlanner;
 use super::scene::ProtocolScene;
-use crate::edition::{AGED_CLUSTERS, OPERATOR_RESTARTS};
 use seedfast_boundary::{Geometry, NodeId, PeerSet};
 use seedfast_harness::__private::LONG_RUN;
+use seedfast_harness::assumptions::ClusterAssumption;
 use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
 use seedfast_sim::__private::PlanKey;
 use seedfast_sim::evidence::Evidence;
@@ -31,8 +31,6 @@ const LARGE_DEVICE: u64 = 16 << 20;
 const DAY: Nanos = 24 * 3600 * SECOND;
 /// The uptime at which a count of milliseconds outgrows 32 bits, after 49.7 days.
 const MILLIS_WRAP: Nanos = MILLI << 32;
-/// The greatest uptime in a cluster that is not aged.
-pub(super) const MAX_USUAL_UPTIME: Nanos = 30 * DAY;
 const MAX_UPTIME: Nanos = 360 * DAY;
 
 const UNEQUAL: &str = "with unequal devices";
@@ -53,7 +51,7 @@ fn device_factor(plan: &Plan, node: NodeId) -> u64 {
 /// Returns the ages with which a run begins.
 pub(super) fn counts_of(plan: &Plan) -> AgeCounts {
     let has_larger_device = existing_nodes(plan).iter().any(|node| device_factor(plan, node) > 1);
-    let has_uptime = plan.schedule.clocks.iter().any(|clock| clock.monotonic_offset > MAX_USUAL_UPTIME);
+    let has_uptime = ClusterAssumption::ShortUptimes.is_violated_by(plan);
     AgeCounts::from([
         ("with sparse ids", (!plan.vacant_ids().is_empty()).into()),
         (UNEQUAL, has_larger_device.into()),
@@ -62,24 +60,38 @@ pub(super) fn counts_of(plan: &Plan) -> AgeCounts {
 }
 
 impl ProtocolPlanner<'_> {
+    fn assumes(&self, assumption: ClusterAssumption) -> bool {
+        self.simulation.cluster_assumptions.contains(&assumption)
+    }
+
+    /// Refuses a plan with an age that the protocol rules out. A bundle may be older than that statement.
+    pub(super) fn check_ages(&self, plan: &Plan) -> Result<(), String> {
+        match self.simulation.cluster_assumptions.iter().find(|assumption| assumption.is_violated_by(plan)) {
+            Some(assumption) => Err(format!(
+                "it has {}, and the protocol assumes `{assumption:?}`: remove that statement to run it",
+                assumption.age()
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// Ages a plan that has its faults and the size of its devices.
     pub(super) fn draw_ages(&self, plan: &mut Plan, draws: &Draws) {
-        // An old program may have an earlier edition, and another format of its log than this `grow` writes.
+        // An old program does not state which ages it rules out, and its log may have another format than this `grow` writes.
         if self.simulation.old.is_some() {
             return;
         }
-        let is_aged = self.definition.has_demand(&AGED_CLUSTERS);
         // A restart would reset what a long run is to accumulate. An edit may rely on the faults and the ids that it gets.
         if !LONG_RUN.share.contains(draws) && self.simulation.edits.is_empty() {
-            if self.definition.has_demand(&OPERATOR_RESTARTS) {
-                self.draw_restarts(plan, draws);
-            }
-            if is_aged {
+            self.draw_restarts(plan, draws);
+            if !self.assumes(ClusterAssumption::ConsecutiveIds) {
                 self.draw_ids(plan, &mut draws.of("ids"));
             }
         }
-        if is_aged {
+        if !self.assumes(ClusterAssumption::EqualDevices) {
             self.draw_unequal_devices(plan, &mut draws.of("unequal devices"));
+        }
+        if !self.assumes(ClusterAssumption::ShortUptimes) {
             self.draw_uptimes(plan, &mut draws.of("uptimes"));
         }
     }
@@ -134,7 +146,7 @@ impl ProtocolScene {
         let ages = self.ages.borrow();
         let counts = ages.iter().map(|(label, count)| (*label, *count));
         for (label, count) in counts.chain([("without a founder", has_no_founder.into())]) {
-            if count > 0 && self.definition.has_demand(&AGED_CLUSTERS) {
+            if count > 0 {
                 evidence.of("aged clusters").count(label, count);
             }
         }

@@ -7,6 +7,7 @@ use crate::simulation::phases::RunPhases;
 use crate::simulation::planner::ProtocolPlanner;
 use crate::simulation::scene::ProtocolScene;
 use seedfast_boundary::{DeviceId, Geometry, NodeId, PeerSet};
+use seedfast_harness::assumptions::ClusterAssumption;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
 use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey};
 use seedfast_sim::sorting::SharedSort;
@@ -26,7 +27,10 @@ impl ProtocolPlanner<'_> {
         let nodes = self.exposed_to_crashes(PeerSet::first(plan.schedule.nodes.into()));
         let mut draw = draws.of("grow");
         let usual = self.simulated_geometry(plan).capacity;
-        if draw.percent(GROW_PERCENT) && usual < LARGE_DEVICE {
+        if draw.percent(GROW_PERCENT)
+            && usual < LARGE_DEVICE
+            && !self.assumes(ClusterAssumption::EqualDevices)
+        {
             let bytes = usual * draw.one_of(&DEVICE_FACTORS);
             let with_logs = nodes.iter().filter(|node| self.definition.group_of(*node).formatter.is_none());
             let step = OperatorStep::grow(bytes.next_multiple_of(BLOCK as u64));

@@ -229,7 +229,7 @@ impl<S: TypedService> DirectedTest<S> {
         let mut plan = protocol.unedited_plan(protocol.usual_size(), None, self.seed);
         plan.set(PlanKey::Directed, 1);
         plan.set(PlanKey::Founders, self.nodes.into());
-        protocol.demand_readiness(&mut plan);
+        plan.set(PlanKey::EndsReady, 0);
         if self.old_program.is_some() {
             plan.set(PlanKey::Rollout("directed".to_owned()), 0);
         }

@@ -2,14 +2,13 @@
 
 use super::{CLIENT_PORT, STRANGER_PORT, addresses, chunks, introductions};
 use crate::definition::{NodeConfig, ProtocolDefinition};
-use crate::edition::AGED_CLUSTERS;
-use crate::simulation::ages::MAX_USUAL_UPTIME;
 use crate::simulation::watched::WatchedProcess;
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::{self, ClientFrontEnd, NodeRoster, greeting};
 use seedfast_boundary::__private::{described_writes, is_describing};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Input, Instant, Kind, Now, Outbox, Output, Process, QueueRelease, Start};
+use seedfast_harness::assumptions::MAX_USUAL_UPTIME;
 use seedfast_runtime::__private::identity::IdentityGuard;
 use seedfast_runtime::__private::{disable_parking, open_without_registry, queue_overflows};
 use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, drive};
@@ -30,8 +29,6 @@ pub(crate) struct StackNode {
     descriptions: PendingDescriptions,
     /// The monotonic clock of the world at the start, and that of this incarnation, in nanoseconds.
     origins: (u64, u64),
-    /// Whether the process gets the uptime of an aged machine.
-    may_be_aged: bool,
 }
 
 /// The protocol within the loop. One turn of the world has many of its turns, so it calls the judges itself.
@@ -49,7 +46,6 @@ impl StackNode {
         definition: &ProtocolDefinition,
         config: NodeConfig,
     ) -> Self {
-        let may_be_aged = definition.has_demand(&AGED_CLUSTERS);
         let definition = definition.clone();
         let descriptions = PendingDescriptions::default();
         let (inner, pending) = (protocol.clone(), descriptions.clone());
@@ -60,7 +56,7 @@ impl StackNode {
                 Err(error) => error.to_string(),
             }
         });
-        StackNode { stack, protocol, descriptions, origins: (0, 0), may_be_aged }
+        StackNode { stack, protocol, descriptions, origins: (0, 0) }
     }
 }
 
@@ -182,7 +178,7 @@ impl Process for StackNode {
             let mut random = Random::new(&start.entropy);
             let (of_world, drawn) = (now.monotonic.as_nanos(), random.below(MAX_USUAL_UPTIME));
             let uptime = match random.below(2) {
-                _ if self.may_be_aged && of_world > MAX_USUAL_UPTIME => of_world,
+                _ if of_world > MAX_USUAL_UPTIME => of_world,
                 0 => 0,
                 _ => drawn,
             };

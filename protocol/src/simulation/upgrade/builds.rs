@@ -57,7 +57,7 @@ pub(in crate::simulation) struct RunBuilds {
     progress: Cell<RolloutProgress>,
     /// Whether old nodes report events at all. Otherwise a judge of events would miss those of some nodes.
     pub(in crate::simulation) has_old_events: bool,
-    /// Whether the edition of the old build requires its nodes to end ready.
+    /// Whether the old build requires its nodes to end ready.
     pub(in crate::simulation) has_old_readiness: bool,
     /// Filled in the runs of the survey.
     pub(super) reports: RefCell<NodeReports>,

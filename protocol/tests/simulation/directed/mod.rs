@@ -152,7 +152,10 @@ fn a_spare_replaces_a_node_without_its_disk() {
         cluster.call(Spread(1));
         cluster.lose_disk(1);
         let members = PeerSet::first(4).without(NodeId(1));
-        cluster.call(SetMembers(members));
+        // The relay does not replicate its members, so each of them needs the request.
+        for member in members.iter() {
+            cluster.call_at(member, SetMembers(members));
+        }
         cluster.call(Spread(2));
 
         assert_eq!(cluster.state().members(), members);

@@ -4,7 +4,6 @@ mod wire;
 
 use adapters::{MapRequest, MapResponse, ReplicatedMap, registers};
 use noraft::{Log, LogEntries, LogPosition, Message, Node};
-use seedfast::Edition;
 use seedfast::prelude::*;
 use wire::{CommandTable, Rpc, WireEntries, WireSnapshot, config, export, import, pair, position, voters};
 
@@ -170,7 +169,6 @@ impl TypedService for Noraft {
 
 fn protocol(name: &'static str, batches: bool) -> Protocol<Noraft> {
     Protocol::new(name, 3, move |_| Noraft { batches, ..Noraft::default() })
-        .edition(Edition::Second)
         .safe_with_any_timing()
         .clients(3, registers())
         .agree("one entry at an index", |line| line.after(" at index "))

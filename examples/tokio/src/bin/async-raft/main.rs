@@ -8,7 +8,7 @@ use async_raft::raft::ClientWriteRequest;
 use async_raft::{Config, Raft};
 use network::{RpcMessage, RpcNetwork};
 use seedfast::prelude::*;
-use seedfast::{Edition, TokioHandle, TokioNode, TokioProcess};
+use seedfast::{TokioHandle, TokioNode, TokioProcess};
 use serde::{Deserialize, Serialize};
 use std::cell::OnceCell;
 use std::error::Error;
@@ -100,7 +100,6 @@ fn main() -> ExitCode {
         _ => Returned::Done,
     };
     Protocol::new("async-raft", 3, |_| TokioNode::new(AsyncRaftServer::default()))
-        .edition(Edition::Second)
         .clients(3, ClientWorkload::registers(AsyncRaftRequest::Put, AsyncRaftRequest::Get, returned))
         .agree("one write at an index", |line| line.after(" at index "))
         // After a restart, the library waits 30 s before it campaigns.

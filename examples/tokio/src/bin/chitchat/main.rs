@@ -5,7 +5,7 @@ mod gossip;
 use chitchat::transport::{Socket, Transport};
 use chitchat::{ChitchatHandle, ChitchatId, ChitchatMessage, Deserializable, Serializable};
 use seedfast::prelude::*;
-use seedfast::{Edition, TokioHandle, TokioNode, TokioProcess};
+use seedfast::{TokioHandle, TokioNode, TokioProcess};
 use std::cell::OnceCell;
 use std::error::Error;
 use std::net::SocketAddr;
@@ -70,7 +70,6 @@ impl TokioProcess for GossipMember {
 fn main() -> ExitCode {
     let tick = Duration::from_millis(50);
     Protocol::without_clients("chitchat", 4, move |_| TokioNode::new(GossipMember::default()).tick(tick))
-        .edition(Edition::Second)
         .converges("equal views", |nodes: &[&TokioNode<GossipMember>]| {
             let views: Option<Vec<String>> = nodes.iter().map(|node| node.state().describe_state()).collect();
             views.is_some_and(|views| gossip::agree(&views))

@@ -6,8 +6,6 @@ use super::client::{OperatorClient, OperatorView};
 use super::tally::{OperatorTally, warn_of_ordinary_request};
 use super::{ActionScope, OperatorSpec, RequestPurpose, RestoredCondition};
 use crate::NodeOrigin;
-use crate::definition::ProtocolDefinition;
-use crate::edition::ADMINISTRATIVE_REQUESTS;
 use crate::simulation::ages::existing_nodes;
 use crate::simulation::clients::ClientVerdict;
 use crate::simulation::members::listed;
@@ -250,11 +248,10 @@ impl OperatedCluster {
         })
     }
 
-    pub(in crate::simulation) fn evidence(&self, definition: &ProtocolDefinition, evidence: &mut Evidence) {
+    pub(in crate::simulation) fn evidence(&self, evidence: &mut Evidence) {
         let changes = self.rules.changes_members.then(|| self.running.decided.borrow().changes());
         self.tally.evidence(self.client.as_ref(), changes, evidence);
-        if let Some(client) = self.client.as_ref().filter(|_| definition.has_demand(&ADMINISTRATIVE_REQUESTS))
-        {
+        if let Some(client) = &self.client {
             warn_of_ordinary_request(client, evidence);
         }
     }
