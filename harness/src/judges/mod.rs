@@ -162,12 +162,6 @@ impl LogRule {
 pub struct Judges(Vec<(&'static str, LogRule)>);
 
 impl Judges {
-    /// Whether a judge is a function of the whole log, so that it may depend on times.
-    #[doc(hidden)]
-    pub fn has_predicate(&self) -> bool {
-        self.0.iter().any(|(_, rule)| !matches!(rule, LogRule::Lines(_)))
-    }
-
     /// Returns the longest time after the heal that a judge waits for its condition.
     pub fn longest_wait(&self) -> Duration {
         self.0.iter().filter_map(|(_, rule)| rule.deadline()).max().unwrap_or_default()

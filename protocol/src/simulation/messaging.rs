@@ -20,10 +20,8 @@ impl ProtocolPlanner<'_> {
     /// Kinds are part of a trace, so only plans with this key have the new ones. Bundles of 0.1.5 lack it.
     pub(super) fn set_kinds(&self, plan: &mut Plan) {
         let spec = &self.simulation;
-        // An edit of that release may starve messages by their first byte.
-        let is_released = spec.assumptions.is_empty() && !spec.edits.is_empty();
         let needs_key = || quietly(|| (self.definition.peer_shapes)().hides_its_kind()).unwrap_or(true);
-        if !is_released && *spec.hides_kinds.get_or_init(needs_key) {
+        if *spec.hides_kinds.get_or_init(needs_key) {
             plan.set(PlanKey::InnerKinds, 0);
         }
     }

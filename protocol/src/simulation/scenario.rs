@@ -91,17 +91,6 @@ impl ProtocolPlanner<'_> {
         plan
     }
 
-    pub(super) fn drawn_plan(&self, seed: u64) -> Plan {
-        let spec = &self.simulation;
-        // An edit that was written for an earlier release knows only the faults and the times of that release.
-        let has_statements =
-            !spec.assumptions.is_empty() || self.is_operated() || spec.main_timeout.is_some();
-        match !has_statements && !spec.edits.is_empty() {
-            true => self.unedited_plan(self.definition.size() as u8, None, seed),
-            false => self.searching_plan(seed),
-        }
-    }
-
     fn edit_plan(&self, plan: &mut Plan, seed: u64) {
         let spec = &self.simulation;
         if spec.has_edits() {
@@ -147,7 +136,7 @@ impl Scenario for ProtocolPlanner<'_> {
     fn plan(&self, seed: u64) -> Plan {
         let spec = &self.simulation;
         let draws = Draws::new(spec.processes.name, seed);
-        let mut plan = self.deployed_plan(&draws, seed).unwrap_or_else(|| self.drawn_plan(seed));
+        let mut plan = self.deployed_plan(&draws, seed).unwrap_or_else(|| self.searching_plan(seed));
 
         self.draw_limits(&mut plan, &draws);
         self.draw_full_stack(&mut plan, &draws);

@@ -29,7 +29,7 @@ fn impairments(protocol: &Protocol<Gossip>) -> Vec<(Target, Impairment)> {
 #[test]
 fn without_assumptions_nothing_more_is_demanded_and_the_report_says_so() {
     assert_eq!(impairments(&correct()), []);
-    for key in [PlanKey::EndsIdle, PlanKey::EndsSteady, PlanKey::OperationsFactor] {
+    for key in [PlanKey::EndsIdle, PlanKey::EndsSteady] {
         assert_eq!(seeds_with(&correct(), key).next(), None);
     }
     let text = report(correct(), "--strict --seeds 0..5", 0);

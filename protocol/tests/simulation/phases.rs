@@ -45,7 +45,7 @@ fn an_idle_timer_sets_the_pace_of_few_seeds() {
 
 #[test]
 fn a_few_seeds_are_long_and_have_more_operations() {
-    let protocol = gossip(Quirk::None, 100).sizes([3]);
+    let protocol = gossip(Quirk::None, 100);
     let long: Vec<u64> = seeds_with(&protocol, PlanKey::OperationsFactor).collect();
     assert!((2..20).contains(&long.len()), "{long:?}");
     let mut outcome = run(&protocol, long[0]);
