@@ -1,6 +1,7 @@
 //! What is saved and read again: bundles, the inputs of their runs, and the files that describe scenarios.
 
 pub mod bundle;
+mod caught_panics;
 pub(crate) mod inputs;
 pub(crate) mod machine;
 pub(crate) mod other_failures;

@@ -9,8 +9,8 @@ use crate::run::relatives::{FailureRelatives, RunRelation};
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
 use crate::store::bundle::{Bundle, legacy, located, plan_hash, unwritable};
-use crate::store::scenario_files;
 use crate::store::written_plan::{self, WrittenPlan};
+use crate::store::{caught_panics, scenario_files};
 use seedfast_sim::__private::LegacyPlan;
 use seedfast_sim::{Nanos, Plan, Scenario, Schedule};
 use serde::{Deserialize, Serialize};
@@ -283,14 +283,22 @@ impl Regression {
     }
 
     fn of_file<P>(file: RegressionFile<P>, checked: fn(P) -> Result<Plan, String>) -> Result<Self, String> {
-        let search = match (file.unshrunk, file.search) {
+        let mut search = match (file.unshrunk, file.search) {
             (Some(plan), Some(WrittenSearch { unshrunk_seed: seed, runs })) => {
                 Some(RegressionSearch { unshrunk: Trial { seed, plan: checked(plan)? }, runs })
             }
             (None, None) => None,
             _ => return Err("it has only one of [unshrunk] and [search]".to_owned()),
         };
-        Ok(Regression { plan: checked(file.plan)?, search, failure: file.failure })
+        let mut plan = checked(file.plan)?;
+        // The case may stem from an exploration, but the unshrunk plan is that of a seed, and shows which checks seeds had.
+        if caught_panics::predates_check(search.as_ref().map_or(&plan, |search| &search.unshrunk.plan)) {
+            caught_panics::tolerate(&mut plan);
+            if let Some(search) = &mut search {
+                caught_panics::tolerate(&mut search.unshrunk.plan);
+            }
+        }
+        Ok(Regression { plan, search, failure: file.failure })
     }
 
     /// Returns the case as it was kept.

@@ -195,7 +195,9 @@ impl ProtocolPlanner<'_> {
         observer.grace = phases.grace;
         let (nodes, founders) = (existing_nodes(plan), PeerSet::first(founders.into()));
 
-        host.panics.are_failures.set(!self.definition.allows_caught_panics);
+        let allows_caught_panics =
+            self.definition.allows_caught_panics || plan.has(&PlanKey::AllowsCaughtPanics);
+        host.panics.are_failures.set(!allows_caught_panics);
         let judges = RunningJudges {
             of_states: spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect(),
             specifications: spec.specifications.clone(),

@@ -1,6 +1,7 @@
 //! Reads bundles up to format 8. What it returns is a bundle like any other, with the hash that this build gives its plan.
 
 use super::{Bundle, hash_of_text, plan_hash, read_plan};
+use crate::store::caught_panics;
 use crate::store::written_plan::WrittenPlan;
 use seedfast_sim::__private::LegacyPlan;
 use seedfast_sim::Plan;
@@ -20,6 +21,7 @@ pub(super) fn parse(text: &str, format: i64) -> Result<Bundle, String> {
     let mut bundle = Bundle::around(Plan::default(), text)?;
     let is_unedited = hash(&bundle.scenario, bundle.seed, &stored).as_ref() == Some(&bundle.plan_hash);
     bundle.plan = stored.into_plan();
+    bundle.tolerate_earlier_panics();
     if is_unedited {
         bundle.renew_hash()?;
     }
@@ -39,6 +41,7 @@ pub(crate) fn hash(scenario: &str, seed: u64, plan: &LegacyPlan) -> Option<Strin
 pub(crate) fn read_saved<'de, D: Deserializer<'de>>(from: D) -> Result<Bundle, D::Error> {
     let mut bundle = Bundle::deserialize(from)?;
     if bundle.format < super::FORMAT {
+        bundle.tolerate_earlier_panics();
         bundle.renew_hash().map_err(Error::custom)?;
     }
     Ok(bundle)
@@ -54,6 +57,12 @@ pub(super) fn read_any_plan<'de, D: Deserializer<'de>>(from: D) -> Result<Plan, 
 }
 
 impl Bundle {
+    fn tolerate_earlier_panics(&mut self) {
+        if caught_panics::may_have_tolerated(&self.plan, self.verdict.as_ref()) {
+            caught_panics::tolerate(&mut self.plan);
+        }
+    }
+
     fn renew_hash(&mut self) -> Result<(), String> {
         self.plan_hash = plan_hash(&self.scenario, self.seed, &self.plan).map_err(|why| why.to_string())?;
         Ok(())
