@@ -25,7 +25,7 @@ const NO_REPLY: &str = "did not reply";
 
 /// Adapts a wait to the election timeout of the replica with this status.
 fn scaled(wait: Duration, status: &StatusDocument) -> Duration {
-    let timeout = status.flags.as_deref().and_then(election::timeout_in);
+    let timeout = election::timeout_in(&status.flags);
     let wait = seedfast_core::Duration::from_nanos(wait.as_nanos() as u64);
     Duration::from_nanos(election::scaled(wait, timeout).as_nanos())
 }
@@ -221,7 +221,7 @@ fn operate(at: &AnyReplica, address: &str, words: &[&str], timeout: Duration) ->
 }
 
 pub(crate) fn not_a_replica(address: &str) -> ExitError {
-    ExitError::usage(format!("{address} is not a replica of seedfast-kv: check --server"))
+    ExitError::usage(format!("{address} is not a replica of seedfast-kv 0.1.7 or later: check --server"))
 }
 
 fn request(

@@ -94,11 +94,9 @@ pub(crate) struct StatusDocument {
     pub(crate) journal_bytes: u64,
     pub(crate) node: u8,
     pub(crate) groups: Vec<GroupDocument>,
-    /// The flags of `serve` that every replica needs; `None` if its release does not report them.
-    pub(crate) flags: Option<Vec<String>>,
-    #[serde(default)]
+    /// The flags of `serve` that every replica needs.
+    pub(crate) flags: Vec<String>,
     pub(crate) unfinished: Vec<UnfinishedChange>,
-    #[serde(default)]
     pub(crate) warnings: Vec<String>,
 }
 
@@ -132,7 +130,6 @@ pub(crate) struct GroupDocument {
     pub(crate) members: Vec<MemberDocument>,
     pub(crate) removed: Vec<u8>,
     /// The sentences of the alarms that are raised, by name.
-    #[serde(default)]
     pub(crate) alarms: BTreeMap<String, String>,
     pub(crate) replica: serde_json::Value,
 }
@@ -153,9 +150,7 @@ pub(crate) struct MemberDocument {
     pub(crate) replaces: Option<u8>,
     pub(crate) connected: bool,
     pub(crate) supports: Option<u8>,
-    #[serde(default)]
     pub(crate) learns_only: bool,
-    #[serde(default)]
     pub(crate) inbound: bool,
     pub(crate) responds: Option<bool>,
     pub(crate) listens: Option<String>,

@@ -10,7 +10,7 @@ use crate::stack::introduction::NodeIntroduction;
 use crate::stack::{FORBIDDEN_REQUEST, SUBSCRIBE};
 use crate::types::ADVICE;
 use seedfast_boundary::{BufferMut, Duration, Instant, NodeId, PeerSet};
-use seedfast_runtime::__private::identity::{ClusterLineage, LineageAdmission};
+use seedfast_runtime::__private::identity::LineageAdmission;
 use seedfast_typed::__private::{MALFORMED_REQUEST, MAX_REQUEST};
 use seedfast_typed::{Disposition, TypedService, decode, encode};
 use std::collections::BTreeMap;
@@ -352,7 +352,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
         let node = connection.node;
         // A node that has taken over the address still leads to the members.
         if node == expected || found.client_book().is_some() {
-            let needs_subscription = found.book.is_none() && found.lineage != ClusterLineage::unstated();
+            let needs_subscription = found.book.is_none();
             connection.restores = self.admit(&SurveyReply { expected, node, found }, deadline).await?;
             if needs_subscription {
                 // The response is an introduction, which is taken whenever it arrives.

@@ -8,6 +8,7 @@ use crate::stack::{INTRODUCE, greeting};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::{Duration, Instant, NodeId, SessionId};
 use seedfast_runtime::__private::frame::{put_request, take_answer};
+use seedfast_runtime::__private::identity::ClusterLineage;
 use seedfast_typed::__private::MALFORMED_REQUEST;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -51,8 +52,7 @@ pub(super) struct NodeConnection<T: ClientRuntime> {
     last_used: Instant,
 }
 
-pub(crate) const TOO_OLD: &str =
-    "it was built with a release before Seedfast 0.1.7: upgrade all nodes to 0.1.7 first";
+const TOO_OLD: &str = "it was built with a release before Seedfast 0.1.7: upgrade all nodes to 0.1.7 first";
 
 pub(crate) enum ConnectFailure {
     Unreachable(String),
@@ -109,6 +109,9 @@ impl<T: ClientRuntime> NodeDialer<T> {
         }
         let introduction = NodeIntroduction::decode(&response)
             .ok_or_else(|| rejected("its introduction has an unknown format: use a newer client"))?;
+        if introduction.lineage == ClusterLineage::unstated() {
+            return Err(rejected(TOO_OLD));
+        }
         Ok((connection, introduction))
     }
 

@@ -28,7 +28,7 @@ pub(crate) use socket::ClientRuntime;
 #[cfg(feature = "serve")]
 pub(crate) use {
     blocking::BlockingRuntime,
-    connection::{ConnectFailure, SurveyReply, TOO_OLD},
+    connection::{ConnectFailure, SurveyReply},
     identity::{latest_node, listed_cluster},
     status::ask_for_status,
 };

@@ -48,7 +48,6 @@ pub struct NodeStatus {
     /// The nodes to which it is connected in both directions.
     pub connected: PeerSet,
     /// Why it cannot connect to a member, by the id of that member.
-    #[serde(default)]
     pub connection_failures: BTreeMap<u8, String>,
     /// Whether it has an `--admin-password-file`.
     pub has_admin_password: bool,

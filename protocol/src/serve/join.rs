@@ -7,7 +7,7 @@ use super::addresses::check_declared;
 use super::data::{InitialState, JoinedNode, NodeIdentity};
 use super::members;
 use super::options::FormatNodeArgs;
-use crate::client::{BlockingRuntime, ConnectFailure, NodeDialer, TOO_OLD};
+use crate::client::{BlockingRuntime, ConnectFailure, NodeDialer};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::retry::ATTEMPT_TIMEOUT;
 use crate::stack::introduction::NodeIntroduction;
@@ -18,7 +18,7 @@ use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_node::__private::access::Access;
 use seedfast_node::__private::cluster::HostPort;
 use seedfast_node::__private::exit_error::ExitError;
-use seedfast_runtime::__private::identity::{ClusterLineage, IdentityRecord, LineageRelation};
+use seedfast_runtime::__private::identity::{IdentityRecord, LineageRelation};
 use seedfast_runtime::journal::DeviceOrigin;
 use std::path::PathBuf;
 use std::thread;
@@ -69,9 +69,6 @@ impl JoinArgs {
                     Ok((_, NodeIntroduction { obstacle: Some(why), lineage, .. })) => {
                         may_recover |= !lineage.is_formed;
                         why
-                    }
-                    Ok((_, introduction)) if introduction.lineage == ClusterLineage::unstated() => {
-                        TOO_OLD.to_owned()
                     }
                     Ok((_, introduction)) if introduction.book.is_some() => return Ok(introduction),
                     Ok(_) => "its build has fixed members: upgrade all nodes first".to_owned(),

@@ -69,8 +69,6 @@ impl NodeIntroduction {
             shapes,
         } = self;
         let name = name.as_ref().map(|name| format!("name: {name}\n")).unwrap_or_default();
-        let lineage =
-            if *lineage == ClusterLineage::unstated() { String::new() } else { lineage.to_string() };
         let obstacle = obstacle.as_ref().map(|why| format!("unavailable: {why}\n")).unwrap_or_default();
         let internal: String = internal.iter().map(|node| format!("internal: {}\n", node.0)).collect();
         let book = book.as_ref().map(ClusterBook::to_string).unwrap_or_default();

@@ -24,6 +24,8 @@ mod monitoring;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod nesting;
 #[cfg(feature = "serve")]
+mod old_peers;
+#[cfg(feature = "serve")]
 mod processes;
 #[cfg(all(feature = "serve", feature = "recordings", debug_assertions, target_os = "linux"))]
 mod profile;

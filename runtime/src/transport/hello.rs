@@ -22,7 +22,7 @@ pub const HELLO: usize = 48;
 pub const VERSION: u16 = 5;
 /// The oldest version that a server accepts, which is that of release 0.1.7.
 pub const OLDEST: u16 = 4;
-/// The versions that have no claims. A simulated node without a screen states them, so stored traces contain them.
+/// The versions that have no claims. A mesh without a screen states them, as in seeds, so stored traces contain them.
 const WITHOUT_CLAIMS: (u16, u16) = (3, 2);
 
 const MAGIC: &[u8; 8] = b"SEEDFAST";

@@ -201,10 +201,8 @@ fn write_claim(data: &Path, text: &str) -> Result<(), ExitError> {
 }
 
 fn print_start(join: &Join, identity: &DirectoryIdentity, status: &StatusDocument) {
-    let flags = status.flags.as_deref().unwrap_or_default();
-    if status.flags.is_none() {
-        print_line!("note: add the security flags that the other replicas have to the next command");
-    } else if flags.iter().any(|flag| flag.starts_with('/')) {
+    let flags = &status.flags;
+    if flags.iter().any(|flag| flag.starts_with('/')) {
         let (node, host) = (status.node, &join.new.peers.host);
         let own = flags
             .iter()

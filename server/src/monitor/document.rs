@@ -31,7 +31,7 @@ impl Monitor {
             journal_bytes: identity.size,
             node: identity.node.0,
             groups: groups.collect::<Option<_>>().ok_or(STARTING)?,
-            flags: Some(self.flags.clone()),
+            flags: self.flags.clone(),
             unfinished: Vec::new(),
             warnings: self.warnings(),
         };

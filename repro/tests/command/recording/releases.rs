@@ -22,15 +22,21 @@ fn recent_releases() -> Vec<Fixture> {
 }
 
 #[test]
-fn the_hello_of_a_release_is_accepted_with_its_version() {
+fn the_hello_of_a_release_is_accepted_from_0_1_7_on() {
     for release in recent_releases() {
         let bytes = release.read("hello");
         let theirs = Hello::decode(&bytes[..HELLO]).expect("a hello");
         assert_eq!((theirs.from.0, theirs.to.0), (0, 1), "{release:?}");
         assert!(theirs.versions.0 >= 3, "{release:?}: {theirs:?}");
-        let ours = Hello::new(theirs.cluster, theirs.to, theirs.from, theirs.frame_limit);
-        // Servers offer version 4 since 0.1.7. A plain mesh has no claims, so it offers only 3.
-        assert_eq!(ours.agree(&theirs), Ok(3), "{release:?}");
+        let ours = Hello::new(theirs.cluster, theirs.to, theirs.from, theirs.frame_limit).with_claims();
+        match ours.agree(&theirs) {
+            Ok(version) => {
+                assert!(*release.name() >= *"0.1.7" && version == theirs.versions.0, "{release:?}")
+            }
+            Err(why) => {
+                assert!(*release.name() < *"0.1.7" && why.to_string().contains("to 0.1.7 first"), "{why}")
+            }
+        }
         let journals = Journals::decode(&bytes[HELLO..]).expect("the journals");
         assert_eq!((journals.recorded, journals.is_removed), (None, false), "{release:?}");
     }

@@ -223,3 +223,15 @@ fn an_earlier_configuration_needs_a_quorum_until_its_stop_sign_is_known() {
     group.oracle.set_earlier_voters(vec![PeerSet::first(2)]);
     assert!(!group.oracle.is_required(&group.amnesia));
 }
+
+#[test]
+fn an_impaired_founder_is_an_excuse_only_until_another_server_has_formed() {
+    let Group { mut oracle, amnesia, .. } = healed(3);
+    oracle.unformed = PeerSet::first(3);
+    assert!(oracle.is_required(&amnesia));
+    oracle.impaired(second(11), NodeId(2), true);
+    oracle.unformed = PeerSet::first(2);
+    assert!(!oracle.is_required(&amnesia));
+    oracle.unformed = PeerSet::one(NodeId(1));
+    assert!(oracle.is_required(&amnesia));
+}
