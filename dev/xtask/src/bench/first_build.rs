@@ -10,7 +10,7 @@
 
 use super::figures::Figures;
 use crate::newcomer::commands::{MAIN_JOB, TESTS};
-use crate::newcomer::service::ServiceRecipe;
+use crate::newcomer::service::{PAGE, ServiceRecipe};
 use crate::newcomer::{ExpectedVerdict, empty_directory, markdown, typed};
 use crate::shell::children_cpu_s;
 use crate::{TaskResult, cannot, shell};
@@ -23,9 +23,6 @@ pub(super) const SERVICE: &str = "first-build.service";
 pub(super) const RUN: &str = "first-build.run";
 pub(super) const TEST: &str = "first-build.tests";
 
-/// The page that recommends a profile for the tests of programs, and its paths in earlier releases.
-const MANUALS: [&str; 3] = ["examples/services/README.md", "docs/simulating/programs.md", "docs/host.md"];
-
 /// Measures the manual's service test. Both trees build the service of this tree's manual.
 pub(super) fn service(runs: u64, against: &str, figures: &mut Figures) -> TaskResult {
     for (profile, is_recommended) in [("default", false), ("manual", true)] {
@@ -33,7 +30,7 @@ pub(super) fn service(runs: u64, against: &str, figures: &mut Figures) -> TaskRe
         in_turns(runs, against, |tree| {
             let place = empty_directory("first-build-service")?;
             let recipe = ServiceRecipe::read()?;
-            let recipe = recipe.with_checkout_of(&shell::read(&tree.checkout.join("README.md"))?);
+            let recipe = recipe.with_checkout_of(&shell::read(&tree.checkout.join(PAGE))?);
             let service = recipe.create(place.path(), tree.checkout, &tree.target)?;
             if is_recommended {
                 let manifest = service.directory.join("Cargo.toml");
@@ -154,10 +151,10 @@ fn compare(name: &str, figures: &mut Figures) {
 
 /// Returns the lines that the manual of a tree recommends for `Cargo.toml`.
 fn recommended(checkout: &Path) -> TaskResult<String> {
-    let pages = MANUALS.iter().filter_map(|page| shell::read(&checkout.join(page)).ok());
-    match pages.flat_map(|page| markdown::blocks(&page, "toml")).find(|block| block.contains("[profile.")) {
+    let page = shell::read(&checkout.join(PAGE))?;
+    match markdown::blocks(&page, "toml").into_iter().find(|block| block.contains("[profile.")) {
         Some(profile) => Ok(profile),
-        None => cannot(format!("{} of {} recommends no profile", MANUALS.join(" or "), checkout.display())),
+        None => cannot(format!("{PAGE} of {} recommends no profile", checkout.display())),
     }
 }
 

@@ -5,7 +5,7 @@ use crate::{TaskError, TaskResult, failed, shell};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const PAGE: &str = "examples/services/README.md";
+pub(crate) const PAGE: &str = "examples/services/README.md";
 /// The name that the manual gives to the crate.
 const NAME: &str = "shop";
 /// The name that the manual's dependency line expects of the checkout.
@@ -55,10 +55,10 @@ impl ServiceRecipe {
         })
     }
 
-    /// Returns the same service with the line by which the README of a release depends on its checkout, if it has one.
-    pub(crate) fn with_checkout_of(mut self, readme: &str) -> Self {
+    /// Returns the same service with the line by which the page of another commit depends on its checkout, if it has one.
+    pub(crate) fn with_checkout_of(mut self, page: &str) -> Self {
         let is_checkout = |line: &String| line.contains("--path");
-        if let Some(other) = dependencies(readme).into_iter().find(is_checkout) {
+        if let Some(other) = dependencies(page).into_iter().find(is_checkout) {
             self.dependencies.retain(|line| !is_checkout(line));
             self.dependencies.push(other);
         }
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn another_readme_contributes_only_its_line_for_the_checkout() {
+    fn another_page_contributes_only_its_line_for_the_checkout() {
         let recipe = ServiceRecipe::read().unwrap();
         FailureSummary::of(&recipe.failure).unwrap();
         let mut expected = recipe.dependencies.clone();
