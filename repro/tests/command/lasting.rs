@@ -1,4 +1,4 @@
-//! One lasting symptom is one finding of `explore`, and what 0.1.6 has written about its requests still applies.
+//! One lasting symptom is one finding of `explore`, and a regression of 0.1.6 still applies.
 
 use crate::cluster_file::in_directory;
 use crate::fakes::Scratch;
@@ -10,8 +10,6 @@ server.store = { command = 'python3 -S store.py', files = 'store.py' }
 suite.tests = { command = 'python3 -m unittest', files = ['app.py', 'test_app.py'] }
 ";
 const EXPLORE: &str = "explore c.toml -j1 --rerun 0";
-/// The lines that 0.1.6 has printed for this project.
-const FORMER_LINES: &str = include_str!("lasting/known-0.1.6.txt");
 const LOCK: &str = "tests (no recovery): RuntimeError at migrate in app.py";
 
 /// Returns the tests as 0.1.6 ran them. The type checker allows only one module `app` in the repository.
@@ -32,10 +30,6 @@ fn make_known(scratch: &Scratch, lines: &str) {
     scratch.put("c.toml", format!("{CLUSTER}[known]\n{lines}"));
 }
 
-fn former_line(part: &str) -> &'static str {
-    FORMER_LINES.lines().find(|line| line.contains(part)).unwrap()
-}
-
 #[test]
 fn each_symptom_is_one_finding_that_includes_its_items() {
     let scratch = project("lasting-findings");
@@ -53,30 +47,19 @@ fn each_symptom_is_one_finding_that_includes_its_items() {
 }
 
 #[test]
-fn a_former_known_line_covers_its_whole_finding_and_no_other() {
-    let scratch = project("lasting-known");
-    make_known(&scratch, FORMER_LINES);
-    let ran = in_directory(&scratch, EXPLORE).exits(0);
-    assert!(!ran.out.contains("TO REVIEW") && !ran.out.contains("not seen"), "{}", ran.out);
-    make_known(&scratch, former_line("DEL at migrate"));
-    in_directory(&scratch, &format!("{EXPLORE} --test upgrade")).exits(0);
-    make_known(&scratch, former_line("SET at mail"));
-    in_directory(&scratch, &format!("{EXPLORE} --test order")).exits(1).prints(": 1 finding;");
-}
-
-#[test]
-fn a_former_regression_fails_until_its_former_or_its_present_kind_is_known() {
+fn a_former_regression_fails_until_its_present_kind_is_known() {
     let scratch = project("lasting-regression");
     std::fs::create_dir_all(scratch.file("seedfast-regressions/c")).unwrap();
     scratch.put("seedfast-regressions/c/a.regression", include_str!("lasting/lock-0.1.6.regression"));
     let tests = tests().replace("test_order", "order");
     scratch.put("test_app.py", tests);
     let present = format!("lock = '^{LOCK}$'");
-    for (lines, expected) in [("", "failed"), (former_line("DEL at migrate"), "known"), (&present, "known")] {
+    let former = "lock = '^tests (no recovery): DEL at migrate in app.py, on key lock$'";
+    for (lines, expected) in [("", "failed"), (former, "failed"), (&present, "known")] {
         make_known(&scratch, lines);
         let found = in_directory(&scratch, &format!("{EXPLORE} --json")).json();
         assert_eq!(found["regressions"][0]["result"], expected, "{lines}");
-        if expected == "failed" {
+        if lines.is_empty() {
             assert_regression_pinned("lasting/lock-0.1.6.regression", &scratch, &found);
         }
     }

@@ -55,7 +55,7 @@ impl RunComparison<'_> {
         outcome: &mut Outcome,
     ) -> Result<RequestTally, UserError> {
         let verdict = match judge::decide(&mut self)? {
-            RequestVerdict::Review(reason) if self.shows_finding(reason, outcome)? => judge::UNRECOVERED,
+            RequestVerdict::Review(_) if self.shows_finding()? => judge::UNRECOVERED,
             verdict => verdict,
         };
         let space = self.runner.space;

@@ -3,12 +3,11 @@
 use super::RequestSchedule;
 use super::call_site::RequestSender;
 use super::comparison::{ControlRunner, RunComparison};
-use super::judge::{self, ReviewReason};
+use super::judge;
 use super::symptoms::{RunSymptoms, are_alike};
-use seedfast_campaign::__private::{FailureKind, KnownTally, mask, review_items, test_name};
+use seedfast_campaign::__private::{mask, test_name};
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{FailureIdentity, NO_RECOVERY, RequestDeviation, RequestLabel, TestEnding};
-use seedfast_sim::Outcome;
+use seedfast_sim::__private::{NO_RECOVERY, RequestDeviation, RequestLabel, TestEnding};
 use seedfast_sim::sorting::SharedSort;
 use std::collections::BTreeSet;
 
@@ -80,12 +79,8 @@ impl RunComparison<'_> {
         Ok(judge::decide(&mut RunComparison { runner, schedule, run })? == judge::UNRECOVERED)
     }
 
-    /// Whether an item that is not known yet shows nothing but the symptom of a finding, and so is a part of that.
-    pub(super) fn shows_finding(
-        &mut self,
-        reason: ReviewReason,
-        outcome: &Outcome,
-    ) -> Result<bool, UserError> {
+    /// Whether an item shows nothing but the symptom of a finding, and so is a part of that.
+    pub(super) fn shows_finding(&mut self) -> Result<bool, UserError> {
         let run = self.run.clone();
         let Some((repeat, _)) = &run.relapse else { return Ok(false) };
         let has_own_failure =
@@ -93,13 +88,8 @@ impl RunComparison<'_> {
         if has_own_failure || run.has_waited || !self.fails_again()? {
             return Ok(false);
         }
-        let deviation = self.labelled(self.schedule.request);
-        let mut reviewed = outcome.clone();
-        self.raise_item(reason, &deviation, &mut reviewed)?;
-        let known = KnownTally::of(self.runner.space.scenario);
-        if deviation.label.predates_lasting()
-            || review_items(&reviewed.evidence).any(|(kind, _)| known.reason(&kind).is_some())
-        {
+        // A stored finding that is explored again is judged as by the release that wrote it.
+        if self.labelled(self.schedule.request).label.predates_lasting() {
             return Ok(false);
         }
         let mut witnesses = self.siblings();
@@ -113,8 +103,8 @@ impl RunComparison<'_> {
         Ok(false)
     }
 
-    /// Names the finding of this run by its symptom. Before 0.1.7, each request had a kind of its own. If one of those is
-    /// known, or is explored again, the finding has that kind.
+    /// Names the finding of this run by its symptom. A bundle of 0.1.7 may have the kind of one of its requests instead. If
+    /// that is explored again, the finding keeps the kind, or it would count as fixed.
     pub(super) fn name_lasting(&mut self, deviation: &mut RequestDeviation) -> Result<(), UserError> {
         let symptom =
             self.lasting_symptom(&self.run.clone())?.filter(|_| !deviation.label.predates_lasting());
@@ -122,32 +112,21 @@ impl RunComparison<'_> {
         let space = self.runner.space;
         let names = space.scenario.node_names();
         let identity = |deviation: &RequestDeviation| deviation.identity(&test.suite, NO_RECOVERY, &names);
-        let known = KnownTally::of(space.scenario);
-        let is_known =
-            |identity: &FailureIdentity| known.reason(&FailureKind::of_identity(identity)).is_some();
-        let explored = space.former.as_ref().filter(|former| former.label.lasting().is_some()).map(identity);
-        let is_kept = |identity: &FailureIdentity| explored.as_ref() == Some(identity) || is_known(identity);
-
         let own = identity(deviation);
         deviation.label.set_lasting(&symptom.error, &symptom.place);
-        if is_kept(&identity(deviation)) {
+        let explored = space.former.as_ref().filter(|former| former.label.lasting().is_some()).map(identity);
+        let Some(explored) = explored.filter(|explored| *explored != identity(deviation)) else {
             return Ok(());
-        }
-        let mut former = Some(own).filter(is_kept);
-        let has_former_kinds =
-            explored.is_some() || space.scenario.known_failures().entries().next().is_some();
-        let mut others = self.siblings().into_iter().filter(|_| has_former_kinds);
-        while former.is_none()
-            && let Some(schedule) = others.next()
-        {
+        };
+        let mut is_kept = own == explored;
+        let mut others = self.siblings().into_iter();
+        while !is_kept && let Some(schedule) = others.next() {
             let label = self.labelled(schedule.request).label;
             let other = identity(&RequestDeviation { label, ..space.deviation(schedule) });
-            if is_kept(&other) && self.shares_symptom(schedule)? {
-                former = Some(other);
-            }
+            is_kept = other == explored && self.shares_symptom(schedule)?;
         }
-        if let Some(former) = former {
-            deviation.label.set_lasting(&former.program, &former.frames.concat());
+        if is_kept {
+            deviation.label.set_lasting(&explored.program, &explored.frames.concat());
         }
         Ok(())
     }
