@@ -103,3 +103,33 @@ fn an_unhealthy_container_recovers_unless_a_dependant_has_given_up() {
     replay(&slow.replace("200", "330"), [&check(10), dependant], "").exits(0);
     replay("exec sleep 9999", [&check(2), ""], "").exits(2).notes("has never passed").notes("ready = false");
 }
+
+#[test]
+fn the_cluster_file_adds_or_removes_the_init() {
+    let script = "echo runs as $$; exec sleep 99";
+    replay(script, ["", ""], "server.a.init = true").exits(0).prints("runs as 7\n");
+    replay(script, ["init: true", ""], "server.a.init = false").exits(0).prints("runs as 1\n");
+}
+
+#[test]
+fn a_check_that_inherits_has_the_interval_of_docker() {
+    let script = "sleep 1; : >/up; sleep 20; echo is late; exec sleep 9999";
+    let dependant = r#"depends_on: { a: { condition: service_healthy } },
+        entrypoint: 'sh -c "echo follows; exec sleep 9999"'"#
+        .replace('\n', "");
+    for (inherits, order) in [(true, ["is late", "follows"]), (false, ["follows", "is late"])] {
+        let ready = format!("server.a.ready = {{ command = 'test -e /up', inherit = {inherits} }}");
+        let text = replay(script, ["", &dependant], &format!("faults_for = '40s'\n{ready}")).exits(0).out;
+        // The report repeats the lines, so only their first occurrences show the order.
+        let [first, second] = order.map(|line| text.find(line).unwrap());
+        assert!(first < second, "{text}");
+    }
+}
+
+#[test]
+fn an_omitted_mount_is_absent() {
+    let script = "test -e /extra && echo is mounted || echo is omitted; exec sleep 99";
+    let keys = ["volumes: ['./image/data:/extra']", ""];
+    replay(script, keys, "").exits(0).prints("is mounted\n");
+    replay(script, keys, "omit = [{ service = 'a', mounts = ['/extra'] }]").exits(0).prints("is omitted\n");
+}

@@ -441,3 +441,14 @@ fn another_kind_of_a_seed_does_not_inherit_its_rate() {
     in_directory(&scratch, "run c.toml --seeds 0..1 --no-shrink --json").exits(1);
     assert!(!read_text(scratch.file(&bundle)).contains("failed = 20"));
 }
+
+#[test]
+fn a_damaged_regression_of_another_scenario_is_ignored() {
+    let scratch = Scratch::new("known-unrelated");
+    for (scenario, code) in [("unrelated", 0), ("toy", 2)] {
+        let directory = format!("seedfast-regressions/{scenario}");
+        std::fs::create_dir_all(scratch.file(&directory)).unwrap();
+        scratch.put(&format!("{directory}/one.regression"), "damaged");
+        in_directory(&scratch, "run toy --seeds 0..1 --jobs 1").exits(code);
+    }
+}

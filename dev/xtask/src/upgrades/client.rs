@@ -135,3 +135,29 @@ impl UpgradeClient {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::TaskError;
+
+    #[test]
+    fn a_wrong_reply_is_reported_in_the_words_that_the_judge_forbids() {
+        // Comparing replies opens no connection, so the client needs no real address.
+        let client = Client::new(vec![(NodeId(0), String::new())]);
+        let mut client =
+            UpgradeClient { client, expected: Store::new(), choices: 0, newest: 1, is_upgraded: false };
+        let increment = Command::IncrementBy { key: b"a", by: 1 };
+        let mut first = Vec::new();
+        Store::new().execute(&increment, &mut first);
+        let increment = encoded(increment);
+        assert!(client.compare(&increment, Ok(first.clone())).is_ok());
+
+        let Err(TaskError::Failed(message)) = client.compare(&increment, Ok(first)) else {
+            panic!("a lost increment was accepted");
+        };
+        let cluster: toml::Table = include_str!("cluster.toml").parse().unwrap();
+        let forbidden = cluster["judges"]["commands keep their meaning"]["never"].as_str().unwrap();
+        assert!(message.contains(forbidden), "{message}");
+    }
+}
