@@ -14,10 +14,6 @@ pub struct RespConnection {
     received: Vec<u8>,
 }
 
-// Released programs may rely on these, which a stream with TLS lacks. A panic leaves at worst a broken connection.
-impl std::panic::UnwindSafe for RespConnection {}
-impl std::panic::RefUnwindSafe for RespConnection {}
-
 impl RespConnection {
     /// Uses a stream that [`Access::connect`](super::Access::connect) has opened.
     pub fn new(stream: BlockingStream) -> Self {

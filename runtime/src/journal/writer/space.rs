@@ -91,15 +91,6 @@ impl Journal {
         }
     }
 
-    /// Returns how many bytes of records [`fits_with_reserve`](Self::fits_with_reserve) allows in a log of this layout if
-    /// only one segment is in use, wherever that segment ends.
-    pub fn largest_group(&self) -> u64 {
-        let segment = self.layout.segment;
-        let others = self.lap - segment - self.layout.padded(self.reserve / 2);
-        let split = others / 2;
-        (split - split % self.layout.unit()).max(others.min(segment))
-    }
-
     /// Returns how many bytes of records can be added to the open group according to [`has_room`](Self::has_room),
     /// including their headers and padding.
     pub fn spare(&self) -> u64 {
