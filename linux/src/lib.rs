@@ -2,8 +2,8 @@
 //!
 //! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
 //!
-//! Tests depend on `seedfast-host`, which re-exports this crate and has the guide. The model is a crate of its own
-//! because the command `seedfast` needs it too, and `seedfast-host` depends on that package.
+//! Tests depend on `seedfast-host`, which re-exports [`Cluster`] and has the guide. The model is a crate of its own
+//! because the command `seedfast` needs it too.
 
 #[cfg(has_model)]
 mod cluster;

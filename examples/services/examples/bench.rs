@@ -110,7 +110,7 @@ fn seconds_of_a_seed(cluster: &Cluster, worlds: u64) -> f64 {
     let mut world = Default::default();
     let start = Instant::now();
     for seed in 0..worlds {
-        let mut trace = seedfast_sim::NoTrace;
+        let mut trace = seedfast_host::world::NoTrace;
         let outcome = seedfast::execute::execute(&mut world, cluster, seed, &cluster.plan(seed), &mut trace);
         assert_eq!(outcome.unwrap().broken, None);
     }

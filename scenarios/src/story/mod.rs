@@ -1,7 +1,8 @@
 //! Stories: directed tests that read as a sequence of events.
 //!
 //! ```
-//! use seedfast_scenarios::story::Story;
+//! # use seedfast_scenarios as seedfast;
+//! use seedfast::story::Story;
 //!
 //! let mut story = Story::new(3);
 //! story.until_leader(0);
@@ -36,9 +37,10 @@ use seedfast_core::client::{Request, Status, Verb};
 use seedfast_core::paxos::Ballot;
 use seedfast_core::{Buffer, Duration, Instant, NodeId, SessionId};
 use seedfast_kv::Command;
-use seedfast_sim::{ClientId, Cut, Disk, Fault, Loss, Network, NoTrace, Schedule, Target, World};
+use seedfast_sim::{ClientId, Disk, Network, NoTrace, Schedule, World};
 
 pub use scene::{StoryEvent, StoryResponse, StorySettings};
+pub use seedfast_sim::{Cut, Fault, Loss, Target};
 
 /// The key of the list that stories append to.
 const KEY: &[u8] = b"story";

@@ -115,7 +115,7 @@ pub(crate) struct ContainerFile {
 
 impl Cluster {
     /// Makes a container image the root of the executable that was added last: an archive of `docker save`, an OCI layout
-    /// or archive, a directory, or a name. This needs the feature `images`, which `full` includes.
+    /// or archive, a directory, or a name. This needs the feature `images`.
     ///
     /// The program and its arguments follow the image's entry point. An empty program stands for the image's command.
     ///
