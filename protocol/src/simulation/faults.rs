@@ -20,10 +20,12 @@ impl ProtocolScene {
         if !builds.map_or(!is_upgrade, |builds| builds.admits(fault, self.running.members())) {
             return false;
         }
-        if let Some(PlannedStrike { node, effect: StrikeEffect::Lie(_), .. }) = fault.strike() {
-            return self.running.is_byzantine(NodeId(*node));
+        let description = FaultDescription::of(fault);
+        // Only the fault that makes a node Byzantine counts towards a limit. The others need such a node.
+        if description.category == FaultCategory::Byzantine && description.outage.is_none() {
+            return fault.strike().is_some_and(|strike| self.running.is_byzantine(NodeId(strike.node)));
         }
-        let may_disturb_links = match FaultDescription::of(fault).category {
+        let may_disturb_links = match description.category {
             FaultCategory::Disturbance => true,
             FaultCategory::Byzantine | FaultCategory::Operator | FaultCategory::Heal => false,
         };

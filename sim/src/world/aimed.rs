@@ -5,7 +5,7 @@
 use super::World;
 use crate::context::QueuedEvent;
 use crate::network::LateDelivery;
-use crate::plan::description::{FaultCategory, FaultDescription, FaultRecord};
+use crate::plan::description::{FaultCategory, FaultDescription};
 use crate::scene::{ClientOutput, Scene};
 use crate::schedule::{Fault, Loss, Nanos, Target};
 use crate::strike::operator::{OperatorStep, OperatorVerb, OperatorWork};
@@ -84,11 +84,7 @@ impl World {
         } else {
             traced_sentence(&strike)
         };
-        match description.record {
-            FaultRecord::OfNode => self.cx.trace.fault(self.cx.now(), number, node.0, &text),
-            FaultRecord::OfCluster => self.cx.trace.fault(self.cx.now(), number, 255, &text),
-            FaultRecord::Omitted => {}
-        }
+        self.record_fault(description.record, number, node.0, &text);
         scene.struck(self.cx.instant(), &strike);
         match &strike.effect {
             StrikeEffect::Faults(_) => {
