@@ -12,7 +12,6 @@ use std::ops::Range;
 /// The number of faults of one kind beyond which they get rarer, so that a plan stays small.
 const MAX_FAULTS: u64 = 128;
 const DUPLICATION: [Ppm; 2] = [100_000, 300_000];
-const MILD_DUPLICATION: Ppm = 20_000;
 /// The greatest drift of a clock, in parts per billion. A margin that is too small shows only at the extremes.
 const MAX_DRIFT: i64 = 50_000_000;
 /// The greatest jump of a wall clock.
@@ -49,13 +48,9 @@ impl ScheduleDraft<'_> {
         periods
     }
 
-    pub(super) fn add_duplicates(&mut self, search: &ProtocolSearch<'_>, draw: &mut Draw) {
-        // The default rules copy every message in some seeds, but only where messages may be late.
-        let may_be_late = search.max_message_delay.is_none() && self.surface.allows_late_messages();
-        let is_capped = search.assumptions.is_empty() && !may_be_late;
+    pub(super) fn add_duplicates(&mut self, draw: &mut Draw) {
         if self.surface.allows_latency() {
-            self.schedule.network.duplication =
-                if is_capped { MILD_DUPLICATION } else { draw.one_of(&DUPLICATION) };
+            self.schedule.network.duplication = draw.one_of(&DUPLICATION);
         }
     }
 

@@ -76,7 +76,7 @@ impl ScheduleDraft<'_> {
         let may_be_late = search.max_message_delay.is_none() && self.surface.allows_late_messages();
         let is_quiet = draw.percent(QUIET_PERCENT) && pattern == Partition;
         if draw.percent(DUPLICATES_PERCENT) {
-            self.add_duplicates(search, draw);
+            self.add_duplicates(draw);
         }
         match (is_quiet, may_be_late) {
             (true, _) => {}

@@ -151,6 +151,12 @@ impl ProtocolPlanner<'_> {
         if let Some(line) = spec.assumptions.untested(self.definition.groups.len() == 1, replaces_nodes) {
             clauses.push(if spec.old.is_some() { line + " in both builds" } else { line });
         }
+        if !spec.edits.is_empty() {
+            let full_stack = if spec.full_stack_percent.is_none() { "the full stack, " } else { "" };
+            clauses.push(format!(
+                "{full_stack}the operator's restarts and sparse ids, because of `edit_schedule`"
+            ));
+        }
         if spec.old.is_none() {
             clauses.push("upgrades, which need `--upgrade-from`".to_owned());
         }

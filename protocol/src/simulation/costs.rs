@@ -4,9 +4,10 @@ use super::phases::RunPhases;
 use super::slow_settings::TimeDependence;
 use super::{SimulationSpec, nanos};
 use seedfast_harness::__private::time_stretch;
+use seedfast_sim::__private::PlanKey;
 use seedfast_sim::__private::{FailureRecord, MeasuredCosts, NodeTraffic, StormThreshold, add_costs};
-use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{Nanos, Plan};
 use std::time::Duration;
 
 const LATENCY: &str = "latency";
@@ -129,7 +130,7 @@ pub(super) struct CostJudge {
 }
 
 impl CostJudge {
-    pub(super) fn of_run(spec: &SimulationSpec, phases: &RunPhases) -> Result<Self, String> {
+    pub(super) fn of_run(spec: &SimulationSpec, plan: &Plan, phases: &RunPhases) -> Result<Self, String> {
         if spec.clients.is_none() && spec.costs.budget != CostBudget::new() {
             return Err(
                 "a `budget` limits the costs of requests, and there are none: add `clients`".to_owned()
@@ -142,8 +143,11 @@ impl CostJudge {
         // A seed that is longer than usual, but has no more requests, would measure only heartbeats.
         let usual = nanos(spec.processes.faults.duration).saturating_mul(time_stretch(phases.timeout));
         let ignores_traffic = phases.window / phases.operations_factor > usual;
-        let declares_nothing = spec.assumptions.is_empty() && spec.costs.budget == CostBudget::new();
-        let storm_threshold = if declares_nothing { StormThreshold::Lenient } else { StormThreshold::Strict };
+        // A stored plan without the key keeps the threshold with which its trace was written.
+        let is_strict = plan.has(&PlanKey::StrictStorms)
+            || !spec.assumptions.is_empty()
+            || spec.costs.budget != CostBudget::new();
+        let storm_threshold = if is_strict { StormThreshold::Strict } else { StormThreshold::Lenient };
         Ok(CostJudge { storm_threshold, operations, ignores_traffic, ..spec.costs.clone() })
     }
 

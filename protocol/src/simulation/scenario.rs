@@ -144,6 +144,7 @@ impl Scenario for ProtocolPlanner<'_> {
         self.draw_ages(&mut plan, &draws);
         // The wait for readiness can extend a run, so a stored plan without this key keeps its trace.
         plan.set(PlanKey::EndsReady, 0);
+        plan.set(PlanKey::StrictStorms, 0);
         // Other judges than those of lines extend a run until they are satisfied.
         if !spec.processes.judges.is_empty() {
             plan.schedule.end += RunPhases::of(spec, &plan).grace;
@@ -289,7 +290,7 @@ impl ProtocolPlanner<'_> {
             slow_settings: self.slow_settings(plan, seed, phases.recovery),
             healed: None,
             failures: Vec::new(),
-            costs: CostJudge::of_run(spec, &phases)?,
+            costs: CostJudge::of_run(spec, plan, &phases)?,
         })
     }
 }

@@ -55,9 +55,9 @@ pub fn flood_progress() -> u64 {
 /// How long a surge has to be to count as a storm.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum StormThreshold {
-    /// The scenario has declared an assumption or a budget.
+    /// The threshold of protocols.
     Strict,
-    /// The scenario may be written for a release in which a short surge held.
+    /// The threshold of bare processes, and of the stored plans that were drawn with it.
     #[default]
     Lenient,
 }

@@ -23,6 +23,10 @@ pub fn operator() -> Operator<FullRaftRequest, RegisterResponse> {
 impl TypedService for FullRaft {
     crate::registers::service!(FullRaftRequest);
 
+    fn is_administrative(request: &FullRaftRequest) -> bool {
+        !matches!(request, FullRaftRequest::Put(..) | FullRaftRequest::Get(_))
+    }
+
     fn request(&mut self, request: FullRaftRequest, reply: ReplyTo, cx: FullRaftTurn) {
         if self.has(FullRaftBug::AddAtSpare) && matches!(request, FullRaftRequest::Add(_)) {
             assert!(!self.is_observer || !self.disk.state.changes.is_empty(), "there is no configuration");
