@@ -1,6 +1,6 @@
 //! What the other crates of Seedfast need. It may change in any release.
 
-pub use crate::base::encoding::{InvalidText, decode, decode_leniently};
+pub use crate::base::encoding::{InvalidText, decode, decode_allowing_latin_1, decode_leniently};
 pub use crate::base::exact_time::{TimeUnit, exact_down_to};
 pub use crate::base::old_program::{OLD_PROGRAM_FAILED, UPGRADE_FROM, with_old_program};
 pub use crate::base::secrets::{

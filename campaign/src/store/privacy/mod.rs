@@ -2,7 +2,7 @@
 
 mod credentials;
 
-use crate::base::encoding::{decode, decode_leniently};
+use crate::base::encoding::{decode, decode_leniently, is_utf16};
 use crate::store::inputs::hash;
 use crate::store::scenario_files::IgnoreFilter;
 use crate::store::scenario_source::TEXT_BYTES;
@@ -25,9 +25,13 @@ pub(super) struct PrivateFiles {
     ignored: IgnoreFilter,
 }
 
-/// Returns the text of a file, or none if that is binary.
+/// Returns the text of a file, or none if that is binary. Damage does not keep the rest from being masked.
 fn settings_text(bytes: &[u8]) -> String {
-    if bytes.contains(&0) { decode(bytes).unwrap_or_default() } else { decode_leniently(bytes) }
+    if bytes.contains(&0) && !is_utf16(bytes) {
+        decode(bytes).unwrap_or_default()
+    } else {
+        decode_leniently(bytes)
+    }
 }
 
 impl PrivateFiles {
@@ -107,5 +111,17 @@ impl PrivateFiles {
             self.paths.extend(paths_by_place.get(&place).into_iter().flatten().cloned());
             self.places.insert(place);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::settings_text;
+
+    #[test]
+    fn damaged_utf_16_is_examined_and_a_binary_file_is_not() {
+        assert_eq!(settings_text(b"\xff\xfeA\0=\0b\0\n"), "A=b");
+        assert_eq!(settings_text(b"\xff\xfe\x00\xd8\n\0A\0=\0b\0"), "\u{fffd}\nA=b");
+        assert_eq!(settings_text(b"\x7fELF\0\xff"), "");
     }
 }

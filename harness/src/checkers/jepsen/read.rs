@@ -7,7 +7,7 @@ use crate::checkers::{
 };
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use seedfast_sim::__private::BTreeMap;
-use std::io::{BufRead, BufReader};
+use std::io::{self, BufRead, BufReader, ErrorKind};
 
 /// The number of the first process that has a name instead of a number.
 const FIRST_NAMED_PROCESS: u64 = 1_000_000_000;
@@ -43,10 +43,15 @@ impl HistoryFile {
         source: &mut dyn BufRead,
         model: Option<ConsistencyModel>,
     ) -> Result<HistoryFile, MalformedHistory> {
+        let is_utf16 = begins_as_utf16(source).map_err(|error| MalformedHistory {
+            operation: None,
+            what: format!("line 1: cannot read further: {error}"),
+        })?;
         // UTF-8 passes unchanged, so that the parser refuses damage where a decoder would replace it.
         let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source);
         let mut decoded = BufReader::with_capacity(1 << 16, decoded);
         let mut parser = DatumParser::new(&mut decoded);
+        parser.was_utf16 = is_utf16;
         let ignores_time = model.is_some_and(ConsistencyModel::is_causal);
         let mut reader = HistoryReader { line: 1, ignores_time, ..HistoryReader::default() };
         let mut result = reader.read(&mut parser);
@@ -74,6 +79,16 @@ struct HistoryReader {
     pending: BTreeMap<u64, (u32, u32)>,
     /// The completions of a history without invocations, with their lines, by operation.
     deferred: Vec<(u32, CompletionType, JepsenEntry)>,
+}
+
+/// Returns whether the next byte belongs to a byte order mark of UTF-16. Neither of its bytes occurs in UTF-8.
+fn begins_as_utf16(source: &mut dyn BufRead) -> io::Result<bool> {
+    loop {
+        match source.fill_buf() {
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            result => return result.map(|bytes| matches!(bytes, [0xfe | 0xff, ..])),
+        }
+    }
 }
 
 /// Returns whether a message begins with a process, as an entry of a log does.

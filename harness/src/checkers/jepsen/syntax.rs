@@ -11,6 +11,8 @@ const MAX_DEPTH: usize = 64;
 /// Maximum length in bytes of a string, a word or a line of a log.
 const MAX_TOKEN: usize = 64 << 20;
 
+const DAMAGED_UTF16: &str = "the text is damaged UTF-16, or has the replacement character U+FFFD";
+
 /// A parser with its place in the input. An error is a sentence without the line.
 pub(super) struct DatumParser<'a> {
     source: &'a mut dyn BufRead,
@@ -22,6 +24,9 @@ pub(super) struct DatumParser<'a> {
     elements: Vec<Datum>,
     /// Whether `1.0` becomes `1`. In a word that a program prints, it may be a version or an identifier.
     normalises_numbers: bool,
+    /// Whether the source was converted from UTF-16. The decoder turns all damage into U+FFFD, which is then refused,
+    /// because different values would compare equal.
+    pub(super) was_utf16: bool,
     /// The line of the next byte, counted from 1.
     pub(super) line: u32,
     /// The error that ended the input early.
@@ -74,6 +79,7 @@ impl<'a> DatumParser<'a> {
             token: Vec::new(),
             elements: Vec::new(),
             normalises_numbers: true,
+            was_utf16: false,
             line: 1,
             read_error: None,
         }
@@ -124,6 +130,9 @@ impl<'a> DatumParser<'a> {
     pub(super) fn unexpected(&mut self, expected: &str) -> String {
         match self.peek() {
             None => format!("expected {expected}, but the text ends"),
+            Some(_) if self.was_utf16 && self.chunk[self.offset..].starts_with("\u{fffd}".as_bytes()) => {
+                DAMAGED_UTF16.into()
+            }
             Some(byte) if byte.is_ascii_graphic() => {
                 format!("expected {expected}, found `{}`", char::from(byte))
             }
@@ -145,7 +154,13 @@ impl<'a> DatumParser<'a> {
     }
 
     fn token_text(&self) -> Result<&str, String> {
-        str::from_utf8(&self.token).map_err(|_| "the text is not UTF-8".into())
+        match str::from_utf8(&self.token) {
+            Ok(text) if self.was_utf16 && text.contains(char::REPLACEMENT_CHARACTER) => {
+                Err(DAMAGED_UTF16.into())
+            }
+            Ok(text) => Ok(text),
+            Err(_) => Err("the text is not UTF-8".into()),
+        }
     }
 
     fn word(&mut self) -> Result<&str, String> {
@@ -161,6 +176,9 @@ impl<'a> DatumParser<'a> {
     pub(super) fn rest_of_line(&mut self) -> Result<String, String> {
         self.token.clear();
         self.extend_token(|byte| byte != b'\n' && byte != b'\r')?;
+        if self.was_utf16 {
+            return self.token_text().map(String::from);
+        }
         Ok(String::from_utf8_lossy(&self.token).into_owned())
     }
 

@@ -39,6 +39,21 @@ fn utf_16_gives_the_same_history_and_damaged_utf_8_none() {
 }
 
 #[test]
+fn damaged_utf_16_is_refused() {
+    let utf16 = |text: &str| -> Vec<u8> { text.encode_utf16().flat_map(u16::to_le_bytes).collect() };
+    let lone_surrogate = vec![0x00, 0xd8];
+    for (before, damage, after) in [
+        ("{\"f\":\"", lone_surrogate.clone(), "\"}"),
+        ("0 :invoke :write \"", lone_surrogate, "\""),
+        ("[]", vec![b'\n'], ""),
+    ] {
+        let bytes = [utf16("\u{feff}\n"), utf16(before), damage, utf16(after)].concat();
+        let error = read_bytes(&bytes).unwrap_err();
+        assert!(error.starts_with("line 2: the text is damaged UTF-16"), "{error}");
+    }
+}
+
+#[test]
 fn every_format_gives_the_same_history() {
     for text in [
         LINES,

@@ -1,7 +1,7 @@
 //! The files of a Compose project, on the disk or in a bundle.
 
 use crate::cluster::file::secrets::{conceal_env_file, conceal_secret};
-use seedfast_campaign::__private::{decode, decode_leniently};
+use seedfast_campaign::__private::{decode, decode_allowing_latin_1};
 use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::{ComposeFiles, join_path};
 use std::path::Path;
@@ -39,7 +39,7 @@ impl ComposeFiles for ProjectSource<'_> {
     fn private_text(&mut self, path: &str) -> Result<String, String> {
         let path = portable(path, self.0);
         self.0.conceal_file(&path);
-        Ok(decode_leniently(&self.0.read(&path)?))
+        decode_allowing_latin_1(&self.0.read(&path)?).map_err(|why| why.to_string())
     }
 
     fn conceal(&mut self, name: &str, value: &str) {
