@@ -2,7 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "a developer asks for the renewal through the environment")]
 
 use crate::fixtures;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read, Seek, Write};
 
@@ -37,20 +37,15 @@ impl Pin {
     }
 }
 
-/// Requires that the run of each named file has the verdict and the trace in the table. With `UPDATE_EXPECT=1`, it first
+/// Requires that the run of each named file has the verdict and the trace in the table. With `UPDATE_PINS=1`, it first
 /// renews their hashes and adds missing rows.
 ///
 /// # Panics
 /// If a run differs or has no row.
 #[track_caller]
 pub fn assert_pinned<'a>(runs: impl IntoIterator<Item = (&'a str, &'a Pin)>) {
-    let renews = std::env::var_os("UPDATE_EXPECT").is_some();
-    let path = fixtures::directory().join("pins.txt");
-    let mut file = File::options().read(true).write(renews).open(path).expect("the table exists");
-    // Several tests may renew their rows at once.
-    file.lock().expect("the table can be locked");
-    let mut text = String::new();
-    file.read_to_string(&mut text).expect("the table is text");
+    let renews = is_renewing();
+    let (mut file, text) = open_table();
     let (header, table) = text.split_once("\n\n").expect("an empty line ends the header");
     let mut rows: BTreeMap<&str, (&str, &str)> = table.lines().map(parse_row).collect();
 
@@ -79,6 +74,39 @@ pub fn assert_pinned<'a>(runs: impl IntoIterator<Item = (&'a str, &'a Pin)>) {
 #[track_caller]
 pub fn assert_replay_pinned(name: &str, report: &str) {
     assert_pinned([(name, &Pin::of_report(report))]);
+}
+
+/// Requires that the rows of the releases have exactly these names, so that a lost file does not go unnoticed.
+///
+/// # Panics
+/// If a row or a name has no counterpart.
+#[track_caller]
+pub fn assert_rows_of_releases<'a>(names: impl IntoIterator<Item = &'a str>) {
+    let (_, text) = open_table();
+    let (_, table) = text.split_once("\n\n").expect("an empty line ends the header");
+    let is_of_release = |name: &&str| name.starts_with(|first: char| first.is_ascii_digit());
+    let rows: BTreeSet<&str> = table.lines().map(|row| parse_row(row).0).filter(is_of_release).collect();
+    let names: BTreeSet<&str> = names.into_iter().collect();
+    let unused: Vec<_> = rows.difference(&names).collect();
+    assert!(unused.is_empty(), "no stored file has these rows of fixtures/pins.txt: {unused:?}");
+    // During a renewal, other tests may still be adding their rows.
+    let missing: Vec<_> = names.difference(&rows).collect();
+    assert!(missing.is_empty() || is_renewing(), "fixtures/pins.txt lacks these rows: {missing:?}");
+}
+
+fn is_renewing() -> bool {
+    std::env::var_os("UPDATE_PINS").is_some_and(|value| value == "1")
+}
+
+/// Returns the locked file and its text.
+fn open_table() -> (File, String) {
+    let path = fixtures::directory().join("pins.txt");
+    let mut file = File::options().read(true).write(is_renewing()).open(path).expect("the table exists");
+    // Several tests may renew their rows at once.
+    file.lock().expect("the table can be locked");
+    let mut text = String::new();
+    file.read_to_string(&mut text).expect("the table is text");
+    (file, text)
 }
 
 fn parse_row(row: &str) -> (&str, (&str, &str)) {

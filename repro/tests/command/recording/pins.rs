@@ -1,12 +1,15 @@
-//! Every stored bundle and regression keeps the verdict and the trace that `fixtures/pins.txt` gives it.
+//! Stored bundles and regressions keep the verdicts and the traces that `fixtures/pins.txt` gives them.
 
 use crate::fakes::read_text;
 use seedfast::bundle::Bundle;
 use seedfast_testkit::fixtures::{Fixture, releases};
-use seedfast_testkit::pins::{Pin, assert_pinned};
+use seedfast_testkit::pins::{Pin, assert_pinned, assert_rows_of_releases};
 use std::collections::BTreeMap;
 
 const CAMPAIGNS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns");
+
+/// The only row of a release that is not a bundle.
+const KEPT_REGRESSION: &str = "0.1.4/kept.regression";
 
 /// The name of a stored bundle in the table, and its text.
 type StoredBundle = (String, String);
@@ -58,6 +61,13 @@ fn assert_all_pinned(bundles: &[StoredBundle], run: impl Fn(&str) -> Pin) {
 }
 
 #[test]
+fn the_rows_of_the_releases_are_the_files_that_are_run() {
+    let mut bundles: Vec<_> = releases().iter().flat_map(bundles_of_campaigns).collect();
+    bundles.extend(releases().iter().flat_map(bundles_of_scenarios));
+    assert_rows_of_releases(bundles.iter().map(|(name, _)| name.as_str()).chain([KEPT_REGRESSION]));
+}
+
+#[test]
 fn bundles_of_built_in_scenarios_keep_their_verdicts_and_traces() {
     let mut bundles: Vec<_> = releases().iter().flat_map(bundles_of_campaigns).collect();
     bundles.retain(|bundle| !is_of_cluster_file(bundle));
@@ -81,7 +91,9 @@ fn bundles_of_built_in_scenarios_keep_their_verdicts_and_traces() {
 
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 pub(crate) mod programs {
-    use super::{assert_all_pinned, bundle_of_test, bundles_of_campaigns, is_of_cluster_file};
+    use super::{
+        KEPT_REGRESSION, assert_all_pinned, bundle_of_test, bundles_of_campaigns, is_of_cluster_file,
+    };
     use crate::binary::{ended, seedfast};
     use crate::fakes::{Ran, Scratch, read_text};
     use seedfast_testkit::fixtures::{self, releases};
@@ -131,6 +143,10 @@ pub(crate) mod programs {
             ["cluster-file/stored-0.repro", "identity.repro", "machine/stored-0.repro", "unread.repro"];
         bundles.extend(of_tests.map(bundle_of_test));
         let compares_traces = has_pinned_programs();
+        if !compares_traces {
+            leave_out("the shrunk bundles, whose faults leave no margin for other builds of libc");
+            bundles.retain(|(name, _)| !name.ends_with("-shrunk.repro"));
+        }
         assert_all_pinned(&bundles, |text| {
             let scratch = Scratch::new("pinned-bundle");
             pin_of(&run(&scratch, &["replay", &scratch.put("stored.repro", text)]), compares_traces)
@@ -156,7 +172,7 @@ pub(crate) mod programs {
                 .exits(code)
                 .json()
         };
-        assert_regression_pinned("0.1.4/kept.regression", &scratch, &campaign(&stored("restart.toml"), 1));
+        assert_regression_pinned(KEPT_REGRESSION, &scratch, &campaign(&stored("restart.toml"), 1));
         let fixed = stored("restart.toml").replace("echo restarted", "echo recovered");
         assert_eq!(campaign(&fixed, 0)["regressions"][0]["result"], "held");
     }
