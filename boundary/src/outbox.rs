@@ -1,6 +1,6 @@
 //! Collects the outputs of a turn in a list that is reused, and provides the buffers for them.
 
-use crate::__private::HostNote;
+use crate::HostNote;
 use crate::buffer::{Buffer, BufferMut, Pool};
 use crate::id::{ConnectionId, DeviceId, GroupId, Kind, ObservationKind, OperationId, PeerSet, TimerId};
 use crate::output::Output;

@@ -5,10 +5,6 @@
 pub mod compose;
 pub mod image;
 
-/// What the other crates of Seedfast need. It may change in any release.
-#[doc(hidden)]
-pub mod __private {
-    pub use crate::compose::outline::outline;
-    pub use crate::image::scratch::remove_scratch_at_exit;
-    pub use crate::image::search::OpenArchives;
-}
+pub use compose::outline::outline;
+pub use image::scratch::remove_scratch_at_exit;
+pub use image::search::OpenArchives;

@@ -11,7 +11,7 @@ use crate::checksum::xxh3_64;
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{NodeId, SessionId};
 use alloc::vec::Vec;
-use seedfast_runtime::__private::QUERY_VERBS;
+use seedfast_runtime::QUERY_VERBS;
 
 /// The version of both frames.
 pub const VERSION: u8 = 1;
@@ -105,7 +105,7 @@ const _: () = assert!(QUERY_VERBS[0] == Verb::Query as u8 && QUERY_VERBS[1] == V
 /// Whether a request's frame contains a query that needs no room in the log. The frame is not checked.
 #[inline]
 pub fn is_query(frame: &[u8]) -> bool {
-    seedfast_runtime::__private::is_query(frame)
+    seedfast_runtime::is_query(frame)
 }
 
 /// The result of a request.

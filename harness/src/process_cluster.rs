@@ -8,11 +8,13 @@ use crate::rules::{FaultRole, FaultRule};
 use crate::sampler::Draws;
 use crate::sampler::generic::{FaultFamily, bound_delays};
 use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, PeerSet, Process};
-use seedfast_sim::__private::{FailureRecord, PlanKey, PlanNumbers, StormThreshold};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Formatted, KnownFailures, Plan, Scenario, Scene, Schedule, Seen, Violation};
+use seedfast_sim::{
+    FailureRecord, Formatted, KnownFailures, Plan, PlanKey, PlanNumbers, Scenario, Scene, Schedule, Seen,
+    StormThreshold, Violation,
+};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;

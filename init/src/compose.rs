@@ -6,7 +6,7 @@ use super::{CLUSTER_FILE, ClusterDraft, machine, quoted_array};
 use seedfast_containers::compose::{
     ComposeFiles, ComposeRequest, ComposeService, examine, join_path, omissions,
 };
-use seedfast_languages::__private::projects::ProjectKind;
+use seedfast_languages::projects::ProjectKind;
 use std::path::Path;
 
 /// The names of the file, in the order in which Compose prefers them.

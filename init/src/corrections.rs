@@ -4,8 +4,8 @@ use super::migrations;
 use super::project::ProjectSurvey;
 use super::servers::{self, ENGINES, ProjectServer, ServerEngine, is_table_name};
 use super::trial::TrialReport;
-use seedfast_requests::__private::CalmRun;
-use seedfast_sim::__private::{MissingEndpoint, MissingObject, ServerSession, TestEnding};
+use seedfast_requests::CalmRun;
+use seedfast_sim::{MissingEndpoint, MissingObject, ServerSession, TestEnding};
 
 /// A second server of a kind usually has one of this many ports from that of the first.
 const NEARBY_PORTS: u16 = 10;

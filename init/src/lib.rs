@@ -17,7 +17,9 @@ mod sources;
 mod spare;
 mod trial;
 
-use seedfast_languages::__private::projects::lack_of;
+pub use command::{InitSteps, run_with};
+
+use seedfast_languages::projects::lack_of;
 
 const CLUSTER_FILE: &str = "cluster.toml";
 const SCHEMA_FILE: &str = "cluster.schema.json";
@@ -103,9 +105,4 @@ fn quoted(text: &str) -> String {
 
 fn quoted_array(texts: &[String]) -> String {
     format!("[{}]", Vec::from_iter(texts.iter().map(|text| quoted(text))).join(", "))
-}
-
-#[doc(hidden)]
-pub mod __private {
-    pub use crate::command::{InitSteps, run_with};
 }

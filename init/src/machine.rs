@@ -1,6 +1,6 @@
 //! What this machine offers to a cluster.
 
-pub(super) use seedfast_languages::__private::projects::{in_path, nodes_have};
+pub(super) use seedfast_languages::projects::{in_path, nodes_have};
 
 use seedfast_campaign::text::shell_word;
 use std::env;

@@ -4,7 +4,7 @@ use super::machine;
 use super::servers::ProjectServer;
 use super::sources::{ProjectFile, ProjectFolder, collect, mentions, names_in, pattern, prepares_tests};
 use seedfast_campaign::text::shell_word;
-use seedfast_languages::__private::projects::ProjectKind;
+use seedfast_languages::projects::ProjectKind;
 use std::path::Path;
 
 /// Returns the command that executes the SQL on its standard input.

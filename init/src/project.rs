@@ -7,9 +7,7 @@ use super::sources::{
 };
 use super::spare::SpareVariables;
 use super::{CLUSTER_FILE, ClusterDraft, TEST_FILE, migrations, quoted};
-use seedfast_languages::__private::projects::{
-    ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite, ProjectView,
-};
+use seedfast_languages::projects::{ProjectKind, ProjectNeeds, ProjectProgram, ProjectSuite, ProjectView};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 

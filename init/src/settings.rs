@@ -2,8 +2,8 @@
 
 use super::servers::ServerEngine;
 use super::sources::{mentions, names_in, pattern, read};
-use seedfast_containers::__private::outline;
 use seedfast_containers::compose::values_of_env_file;
+use seedfast_containers::outline;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;

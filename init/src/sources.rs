@@ -1,13 +1,12 @@
 //! Reads the text of a project, and guesses from it how its service is reached.
 
-pub(super) use seedfast_languages::__private::projects::{
+pub(super) use seedfast_languages::projects::{
     ProjectFile, listens, mentions, names_in, pattern, port, route, uses_http, variables_read_by,
 };
 
-use seedfast_campaign::__private::decode_leniently;
-use seedfast_campaign::__private::is_secret_name;
 use seedfast_campaign::text::shell_word;
-use seedfast_languages::__private::projects::{CONTAINERS_PLUGIN, MOST_ENTRIES, ProjectView};
+use seedfast_campaign::{decode_leniently, is_secret_name};
+use seedfast_languages::projects::{CONTAINERS_PLUGIN, MOST_ENTRIES, ProjectView};
 use std::collections::VecDeque;
 use std::ops::Deref;
 use std::path::Path;
@@ -130,7 +129,7 @@ impl ProjectView for ProjectFolder<'_> {
 #[cfg(test)]
 mod tests {
     use super::ProjectFolder;
-    use seedfast_languages::__private::projects::ProjectKind;
+    use seedfast_languages::projects::ProjectKind;
     use serde_json::json;
 
     #[test]

@@ -2,8 +2,8 @@
 
 use super::ClusterDraft;
 use seedfast_campaign::text::count;
-use seedfast_requests::__private::{CalmRun, run_calmly};
-use seedfast_sim::__private::{TestEnding, TestExecution};
+use seedfast_requests::{CalmRun, run_calmly};
+use seedfast_sim::{TestEnding, TestExecution};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};

@@ -30,62 +30,30 @@ mod condition;
 mod cursor;
 pub mod expiry;
 mod glob;
-#[doc(hidden)]
 pub mod integer;
+mod internals;
 pub mod limits;
 mod lineage;
 pub mod native;
-#[doc(hidden)]
 pub mod recorded;
 pub mod reply;
-#[doc(hidden)]
 pub mod resp;
 mod restore;
-#[doc(hidden)]
 pub mod server;
-#[doc(hidden)]
 pub mod shipped;
 pub mod slot_map;
-#[doc(hidden)]
 pub mod snapshot;
 pub mod store;
 mod table;
-#[doc(hidden)]
 pub mod value;
 
 pub use blocks::Blocks;
 pub use command::{Command, Condition};
 pub use cursor::ScanCursor;
 pub use expiry::{ExpireIf, Expiry};
+pub use internals::{serve_resp, withdraw_group};
 pub use limits::Limits;
+pub use native::serve::serve_with_host;
 pub use reply::{Error, Reply};
 pub use store::Store;
-
-/// What only the crates of Seedfast need.
-#[doc(hidden)]
-pub mod __private {
-    pub use crate::native::serve::serve_with_host;
-    use crate::server::RespService;
-    pub use crate::store::machine::flip_bit;
-    use alloc::rc::Rc;
-    use seedfast_core::GroupId;
-    use seedfast_core::runtime::Stream;
-    use seedfast_core::runtime::clients::Connection;
-    use seedfast_runtime::__private::PasswordVerdict;
-
-    /// Makes the service name no leader of a group any more, whatever responses are still queued.
-    pub fn withdraw_group(service: &RespService, group: GroupId) {
-        service.withdraw(group);
-    }
-
-    /// Serves a RESP client whose passwords `check` decides on, if it needs one.
-    pub fn serve_resp(
-        service: RespService,
-        stream: impl Stream,
-        connection: Connection,
-        check: Option<impl Fn(&[u8]) -> PasswordVerdict + 'static>,
-    ) -> impl Future<Output = ()> {
-        let check = check.map(|check| Rc::new(check) as _);
-        crate::server::connection::serve_with_passwords(service, stream, connection, check)
-    }
-}
+pub use store::machine::flip_bit;

@@ -18,17 +18,16 @@ mod unsupported;
 #[cfg(has_model)]
 pub use cluster::Cluster;
 #[cfg(all(has_model, feature = "cluster-file"))]
-#[doc(hidden)]
 pub use cluster::file as cluster_file;
 #[doc(inline)]
-pub use seedfast_kernel::__private::{FileSystem, HealthCheck, RestartPolicy};
+pub use seedfast_kernel::{FileSystem, HealthCheck, RestartPolicy};
 pub use start_condition::StartCondition;
 pub use suite_runner::SuiteRunner;
 #[cfg(not(has_model))]
 pub use unsupported::Cluster;
 
 #[cfg(has_model)]
-use seedfast_kernel::__private::{kernel, platform};
+use seedfast_kernel::{kernel, platform};
 
 /// The variable that holds a node's instance.
 const INSTANCE: &str = "SEEDFAST_INSTANCE";

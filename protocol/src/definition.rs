@@ -2,11 +2,10 @@
 
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, Now, Outbox, PeerSet, Process};
-use seedfast_typed::__private::{
-    InterceptedMessage, Messaging, ServingProcess, TypeShapes, intercept_messages, release_messages,
-    set_messaging,
+use seedfast_typed::{
+    InterceptedMessage, Messaging, MetricSet, ServingProcess, TypeShapes, Typed, TypedProcess, TypedService,
+    intercept_messages, release_messages, set_messaging,
 };
-use seedfast_typed::{MetricSet, Typed, TypedProcess, TypedService};
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -3,8 +3,7 @@
 use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
-use seedfast_typed::__private::{Messaging, ServingProcess, protocol_node};
-use seedfast_typed::{TypedProcess, TypedService};
+use seedfast_typed::{Messaging, ServingProcess, TypedProcess, TypedService, protocol_node};
 use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -99,7 +98,7 @@ impl<S: TypedService> Protocol<S> {
             settings: BTreeMap::new(),
             peer_shapes: crate::types::peer_shapes::<S>,
             client_shapes: crate::types::client_shapes::<S>,
-            is_administrative: seedfast_typed::__private::is_administrative::<S>,
+            is_administrative: seedfast_typed::is_administrative::<S>,
             changes_members: false,
             recovers_lost_data: false,
             founds_again: false,

@@ -2,11 +2,11 @@
 
 use crate::Protocol;
 use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
-use seedfast_boundary::__private::{HostNote, with_notes};
-use seedfast_boundary::{ClusterId, Geometry, Incarnation, Input, NodeId, Now, Outbox, PeerSet, Start};
+use seedfast_boundary::{
+    ClusterId, Geometry, HostNote, Incarnation, Input, NodeId, Now, Outbox, PeerSet, Start, with_notes,
+};
 use seedfast_runtime::transport::Limits;
-use seedfast_typed::__private::TypeShapes;
-use seedfast_typed::TypedService;
+use seedfast_typed::{TypeShapes, TypedService};
 use std::io::Write;
 use std::path::Path;
 use std::{fs, io};

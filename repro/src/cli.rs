@@ -83,7 +83,7 @@ impl Extension for CoreCommand {
                 target_env = "gnu"
             ))]
             CoreCommand::Init { directory, no_suite, no_trial, command } => {
-                use seedfast_init::__private::{InitSteps, run_with};
+                use seedfast_init::{InitSteps, run_with};
                 run_with(
                     &directory,
                     SCHEMA,

@@ -2,7 +2,7 @@
 
 use seedfast_boundary::Instant;
 use seedfast_runtime::runtime::remember;
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use std::task::{Context, Poll, Waker};
 
 #[derive(Default)]

@@ -12,7 +12,7 @@ use seedfast_boundary::{
     Start,
 };
 use seedfast_runtime::runtime::{Device, Error};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
 

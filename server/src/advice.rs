@@ -6,7 +6,7 @@ use crate::size;
 use seedfast_core::id::MAX_NODES;
 use seedfast_core::paxos::NEWEST_VERSION;
 use seedfast_core::{NodeId, PeerSet};
-pub(crate) use seedfast_node::__private::shell::quoted;
+pub(crate) use seedfast_node::shell::quoted;
 
 /// What a replica has of its cluster when it gives advice.
 pub(crate) struct RepairAdvice<'a> {

@@ -10,8 +10,8 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedfast_core::NodeId;
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_core::paxos::NEWEST_VERSION;
-use seedfast_node::__private::assembly::ServerFlags;
-use seedfast_node::__private::recovery::{AbsentFlag, ReadmitArgs};
+use seedfast_node::assembly::ServerFlags;
+use seedfast_node::recovery::{AbsentFlag, ReadmitArgs};
 use std::path::PathBuf;
 
 pub(crate) use crate::cluster::name;

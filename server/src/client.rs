@@ -10,8 +10,8 @@ use seedfast_core::{Instant, NodeId, SessionId};
 use seedfast_kv::native::client::{ClientAction, ClientState};
 pub use seedfast_kv::native::client::{Failed, FailureReason, Patience};
 use seedfast_kv::native::frame::{put_request, take_answer};
-use seedfast_node::__private::access::{send_password, spellings};
-use seedfast_node::__private::lineage::{
+use seedfast_node::access::{send_password, spellings};
+use seedfast_node::lineage::{
     ClusterLineage, FollowedLineage, LineageAdmission, LineageRelation, latest_generation,
 };
 use std::io::{self, Read};

@@ -6,7 +6,7 @@ use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::race::{Either, race};
 use seedfast_kv::native::Connections;
 use seedfast_kv::server::RespService;
-use seedfast_node::__private::assembly::ServedClients;
+use seedfast_node::assembly::ServedClients;
 use tracing::warn;
 
 /// Maximum time for the handover. With a long election timeout, a supervisor would kill the replica before it gives up.

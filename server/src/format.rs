@@ -12,8 +12,8 @@ use seedfast_core::journal::{self as core_journal, DeviceOrigin, FormatError};
 use seedfast_core::paxos::{FIRST_VERSION, NEWEST_VERSION};
 use seedfast_core::{Geometry, GroupId};
 use seedfast_kv::shipped::{SMALLEST, layout};
-use seedfast_node::__private::history;
-use seedfast_node::__private::lineage::{ClusterLineage, IdentityRecord};
+use seedfast_node::history;
+use seedfast_node::lineage::{ClusterLineage, IdentityRecord};
 use std::path::Path;
 
 pub(crate) use seedfast_kv::shipped::{config, limits};

@@ -28,13 +28,13 @@ use seedfast_core::journal::{DeviceOrigin, ExpectedOwner};
 use seedfast_core::paxos::{FIRST_VERSION, NEWEST_VERSION};
 use seedfast_core::{ClusterId, GroupId, NodeId, Range};
 use seedfast_kv::slot_map::SlotMap;
-use seedfast_node::__private::identity::{self as file, IdentityFormat, MissingIdentityAdvice};
+use seedfast_node::identity::{self as file, IdentityFormat, MissingIdentityAdvice};
 use std::fmt::Write;
 use std::path::Path;
 use std::{fs, io};
 
 pub(crate) use crate::directory::{StorageKind, journal};
-pub(crate) use seedfast_node::__private::identity::{FILE, UNFINISHED, UnusableIdentity};
+pub(crate) use seedfast_node::identity::{FILE, UNFINISHED, UnusableIdentity};
 
 /// The name of the file while it is written.
 const DRAFT: &str = "identity.new";

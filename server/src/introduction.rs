@@ -5,9 +5,8 @@
 
 use crate::security::SecureRuntime;
 use seedfast_core::client::{Response, Status};
-use seedfast_node::__private::FramedRequest;
-use seedfast_node::__private::HostResponder;
-use seedfast_node::__private::lineage::{ClusterLineage, IdentityGuard, RestoreIntent};
+use seedfast_node::lineage::{ClusterLineage, IdentityGuard, RestoreIntent};
+use seedfast_node::{FramedRequest, HostResponder};
 use std::cell::Cell;
 use std::rc::Rc;
 

@@ -9,7 +9,7 @@ use crate::identity::{DirectoryIdentity, FILE};
 use crate::machine::{STORE_PROGRAM, ServedMachine};
 use crate::size;
 use seedfast_core::NodeId;
-use seedfast_node::__private::local::{LocalCluster, LocalLayout};
+use seedfast_node::local::{LocalCluster, LocalLayout};
 use std::path::{Path, PathBuf};
 
 /// Distance from the ports for clients up to the ports for replicas.

@@ -11,7 +11,7 @@ use seedfast_core::journal::{Identity, Refusal, survey};
 use seedfast_core::runtime::Device;
 use seedfast_core::storage::Range;
 use seedfast_core::transport::{Identification, JournalId, Refused};
-use seedfast_node::__private::read_range;
+use seedfast_node::read_range;
 use seedfast_runtime_real::RealDevice;
 use std::path::Path;
 

@@ -8,7 +8,7 @@ use crate::{format, local, log, member, offline, remote, serve};
 use clap::{CommandFactory, FromArgMatches};
 use seedfast_core::machine::{BoxedMachine, Buffered, ChunkedMachine, StateMachine};
 use seedfast_help::UsageText;
-use seedfast_node::__private::recovery;
+use seedfast_node::recovery;
 use std::io::{self, Write};
 use std::process::ExitCode;
 

@@ -10,7 +10,7 @@ use crate::security::RdmaUse;
 use seedfast_core::runtime::{Device, Runtime};
 use seedfast_core::storage::{Durability, Range, Step};
 use seedfast_core::{Buffer, Incarnation, OperationId};
-use seedfast_node::__private::read_range;
+use seedfast_node::read_range;
 use seedfast_runtime_real::device::{self, REGION_BYTES, REGION_PREFIX};
 use seedfast_runtime_real::{RealDevice, RealRuntime};
 use std::future::poll_fn;

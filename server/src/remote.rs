@@ -10,7 +10,7 @@ use crate::roster::{GroupDocument, MemberDocument, StatusDocument};
 use crate::unfinished::{self, ChangeRequest};
 use seedfast_core::groups::MAX_GROUPS;
 use seedfast_kv::resp::answer::RespValue;
-use seedfast_node::__private::access::spellings;
+use seedfast_node::access::spellings;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 

@@ -6,7 +6,6 @@ use crate::suite::SuiteTest;
 use crate::{Plan, RunOutput, RunRequest, TraceSink};
 
 /// Runs the plans of a scenario whose worlds cannot share a process, such as one of whole programs.
-#[doc(hidden)]
 pub trait PlanExecutor {
     /// Returns why no plan can run on the platform that this was built for. Tests are then skipped.
     fn unsupported_platform(&self) -> Option<&'static str> {

@@ -101,7 +101,6 @@ pub struct Explanation {
     #[serde(default)]
     pub remedies: Vec<String>,
     /// The remedies that blame a family of faults, by its name, before they were checked by a run without it.
-    #[doc(hidden)]
     #[serde(default)]
     pub remedies_by_family: std::collections::BTreeMap<String, Vec<String>>,
     /// The failures of the run. The story is about the first.

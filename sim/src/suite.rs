@@ -1,6 +1,6 @@
 //! The tests of a user's suite: how a plan selects them, and what a run reports about them.
 
-use crate::__private::ProgramError;
+use crate::ProgramError;
 use crate::contacts::ServerContacts;
 use crate::plan::{Plan, PlanKey};
 use crate::requests::{Conversation, RequestPlace};

@@ -4,7 +4,7 @@
 //! writes a number into a small table. The queue holds at most one valid *check* per timer, which reads the table
 //! when it is due and is queued again if the timer was moved meanwhile.
 
-use crate::__private::BTreeMap;
+use crate::BTreeMap;
 
 /// One timer.
 #[derive(Clone, Copy, Debug)]

@@ -1,6 +1,6 @@
 //! The counters and gauges of a node, and their text for Prometheus.
 
-use seedfast_boundary::__private::{MetricWriter, one_line, series_name};
+use seedfast_boundary::{MetricWriter, one_line, series_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 

@@ -12,11 +12,10 @@ use crate::links::{LINK_TIMEOUT, OrderedLinks};
 use crate::metrics::MetricSet;
 use crate::prepared::take_own_messages;
 use crate::timers::LeasedTimerIds;
-use seedfast_boundary::__private::{HostNote, OWN_MESSAGES, note};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
-    Duration, GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process,
-    Start, TimerId,
+    Duration, GroupId, HostNote, Input, Instant, Kind, NodeId, Now, OWN_MESSAGES, ObservationKind, Outbox,
+    Output, PeerSet, Process, Start, TimerId, note,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -279,7 +278,7 @@ impl<P: TypedProcess> Context<'_, P> {
             let bytes = encode(&event, self.out.buffer());
             // The encoding has no names, so only the code that has the type can produce JSON.
             #[cfg(feature = "json")]
-            if seedfast_boundary::__private::is_describing(self.out) {
+            if seedfast_boundary::is_describing(self.out) {
                 let json = serde_json::to_string(&event).map_err(|error| error.to_string());
                 note(self.out, HostNote::Event(bytes.clone(), json));
             }

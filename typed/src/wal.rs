@@ -2,9 +2,8 @@
 
 use crate::shape::TypeShapes;
 use crate::{decode, encode};
-use seedfast_boundary::__private::{HostNote, note};
 use seedfast_boundary::wal::{Wal, WalEvent};
-use seedfast_boundary::{Buffer, BufferMut, DeviceId, Input, Outbox, Start};
+use seedfast_boundary::{Buffer, BufferMut, DeviceId, HostNote, Input, Outbox, Start, note};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;

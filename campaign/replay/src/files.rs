@@ -1,8 +1,7 @@
 //! Recordings as files.
 
 use seedfast_campaign::user_error::UserError;
-use seedfast_runtime::recording::__private::TurnReader;
-use seedfast_runtime::recording::{MAGIC, RecordingSource, Unreadable};
+use seedfast_runtime::recording::{MAGIC, RecordingSource, TurnReader, Unreadable};
 use seedfast_sim::sorting::SharedSort;
 use std::fs::{self, File};
 use std::io::{self, Read};

@@ -1,12 +1,11 @@
 //! A recorded turn in readable form. Its input and outputs are converted to the events of a trace, whose printer formats
 //! them. What a recording contains beyond those events follows after a comma.
 
-use seedfast_boundary::__private::{LIBRARY_LINE, one_line};
 use seedfast_boundary::{
-    Completion, Durability, Duration, Input, Instant, NodeId, ObservationKind, OperationId, Output, Process,
-    Range, Start, Step,
+    Completion, Durability, Duration, Input, Instant, LIBRARY_LINE, NodeId, ObservationKind, OperationId,
+    Output, Process, Range, Start, Step, one_line,
 };
-use seedfast_campaign::__private::matches_words;
+use seedfast_campaign::matches_words;
 use seedfast_runtime::recording::ReplayedTurn;
 use seedfast_sim::trace::{
     Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause, UNNUMBERED, shown_bytes,

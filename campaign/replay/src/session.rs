@@ -4,16 +4,14 @@ use crate::files;
 use crate::lines::TurnFormatter;
 use crate::subject::{ObservedProcess, RecordingFormat, RecordingOrigin, ReplaySubject, was_bounded};
 use crate::watch::{Reporter, watched_until};
-use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{Duration, Input, Instant, Now, Outbox};
+use seedfast_boundary::{Duration, Input, Instant, Now, Outbox, one_line};
 use seedfast_campaign::duration::human;
 use seedfast_campaign::options::Until;
 use seedfast_campaign::panics::quietly;
 use seedfast_campaign::text::{Console, Paint, count, shell_path};
 use seedfast_campaign::user_error::UserError;
-use seedfast_runtime::recording::__private::TurnReader;
 use seedfast_runtime::recording::{
-    RecordingEnd, RecordingEntry, Replay, ReplayDifference, ReplayedTurn, Unreadable,
+    RecordingEnd, RecordingEntry, Replay, ReplayDifference, ReplayedTurn, TurnReader, Unreadable,
 };
 use std::fmt::Write as _;
 use std::io;
@@ -161,7 +159,7 @@ fn one(
             text.trim_end(),
             shell_path(path),
             session.replay.so_far().0,
-            seedfast_campaign::__private::mismatch_advice()
+            seedfast_campaign::mismatch_advice()
         );
     }
     let code = match ending {

@@ -1,8 +1,9 @@
 //! The process that replays a recording.
 
-use seedfast_boundary::__private::{described_writes, with_bounded_responses};
-use seedfast_boundary::{ClusterId, Input, NodeId, Now, OperationId, Outbox, Process};
-use seedfast_runtime::recording::__private::ProtocolHeader;
+use seedfast_boundary::{
+    ClusterId, Input, NodeId, Now, OperationId, Outbox, Process, described_writes, with_bounded_responses,
+};
+use seedfast_runtime::recording::ProtocolHeader;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The recordings that a program can replay.

@@ -16,7 +16,7 @@ const PIECES: usize = 16;
 const TICK: Duration = Duration::from_millis(100);
 
 /// A little more than the stack of a node, so that a turn overflows here only if it did there.
-const STACK: usize = seedfast_campaign::__private::STACK_BYTES + (64 << 10);
+const STACK: usize = seedfast_campaign::STACK_BYTES + (64 << 10);
 
 /// Text that the work produces while it runs.
 enum ProgressText {

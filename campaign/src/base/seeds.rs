@@ -3,7 +3,7 @@
 use crate::base::identity::BuildIdentity;
 use crate::base::user_error::UserError;
 use seedfast_boundary::random::mix;
-use seedfast_harness::__private::SEED_CYCLE;
+use seedfast_harness::SEED_CYCLE;
 use std::fmt;
 use std::str::FromStr;
 
@@ -228,7 +228,6 @@ pub fn base(build: &str) -> u64 {
 }
 
 /// Returns the first seed and the excluded end that `--seeds` selects, and whether they begin at this build's base.
-#[doc(hidden)]
 pub fn bounds(seeds: Option<Seeds>) -> (u64, u64, bool) {
     let base = base(BuildIdentity::current().origin().0);
     match seeds {

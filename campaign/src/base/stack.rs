@@ -3,9 +3,9 @@
 use std::thread::Builder;
 
 #[cfg(feature = "typed")]
-pub use seedfast_typed::__private::STACK_BYTES;
+pub use seedfast_typed::STACK_BYTES;
 #[cfg(feature = "typed")]
-pub(crate) use seedfast_typed::__private::with_large_stack;
+pub(crate) use seedfast_typed::with_large_stack;
 
 /// The usual size of a main thread's stack.
 #[cfg(not(feature = "typed"))]

@@ -42,7 +42,6 @@ impl Console<'_> {
     }
 
     /// Prints JSON as the results, escaped in a way that keeps its value.
-    #[doc(hidden)]
     pub fn print_json(&mut self, json: &str) -> Result<(), UserError> {
         if secrets::is_active()
             && let Ok(mut data) = serde_json::from_str(json)
@@ -223,7 +222,6 @@ pub fn shell_word(word: &str) -> String {
 }
 
 /// Formats a path as an argument of a command, which must not be taken for an option.
-#[doc(hidden)]
 pub fn shell_path(path: &Path) -> String {
     let path = path.to_string_lossy();
     shell_word(&format!("{}{path}", if path.starts_with('-') { "./" } else { "" }))

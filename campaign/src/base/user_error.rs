@@ -1,6 +1,6 @@
 //! Errors that the user can correct: wrong usage, an unreadable file, a full disk.
 
-use seedfast_sim::__private::ServerContacts;
+use seedfast_sim::ServerContacts;
 use std::fmt;
 
 /// What a boot that has failed shows beside its message.

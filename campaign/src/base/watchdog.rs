@@ -3,7 +3,7 @@
 use crate::base::stack::scenario_thread;
 use crate::base::user_error::UserError;
 use crate::base::{interrupt, panics};
-use seedfast_sim::__private::flood_progress;
+use seedfast_sim::flood_progress;
 use std::any::Any;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};

@@ -7,8 +7,7 @@ use crate::base::watchdog::guarded;
 use crate::run::execute;
 use crate::run::trial::Trial;
 use crate::shrink::drawn::listed;
-use seedfast_sim::__private::{ProgramFault, SwitchPlace, SwitchPlacePart};
-use seedfast_sim::{Scenario, Timed};
+use seedfast_sim::{ProgramFault, Scenario, SwitchPlace, SwitchPlacePart, Timed};
 use std::time::Duration;
 
 /// Number of seeds in whose switches a place is searched, after those of the bundle.

@@ -2,8 +2,8 @@
 //! of merged shards is that of one campaign over their seeds.
 
 use crate::base::seeds::SeedRange;
-use seedfast_sim::__private::{BehaviourId, BehaviourSet, FLAT_SEEDS, MAX_BEHAVIOURS};
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BehaviourId, BehaviourSet, FLAT_SEEDS, MAX_BEHAVIOURS};
 use serde::{Deserialize, Serialize};
 
 /// A seed, and the behaviours that no lower one had.

@@ -12,8 +12,7 @@ use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::KnownTally;
 use crate::run::rerun::Mismatch;
-use seedfast_sim::__private::FLAT_SEEDS;
-use seedfast_sim::Violation;
+use seedfast_sim::{FLAT_SEEDS, Violation};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

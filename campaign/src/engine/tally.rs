@@ -69,7 +69,6 @@ pub struct Tally {
     pub unlisted: u64,
     /// What became of the faults at requests.
     #[serde(default, skip_serializing_if = "RequestTally::is_empty")]
-    #[doc(hidden)]
     pub requests: RequestTally,
 }
 

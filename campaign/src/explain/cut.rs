@@ -4,7 +4,7 @@
 use super::{seconds, section, threads};
 use crate::base::text::count;
 use crate::run::events::{self, Descriptions, EventFormatter};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::{Explanation, ProgramSnapshot};
 use seedfast_sim::trace::{Actor, Event, EventKind, SendOutcome, TurnCause};
 

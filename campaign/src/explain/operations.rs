@@ -1,7 +1,6 @@
 //! The operations of clients with their times, from the history of a run.
 
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::Nanos;
+use seedfast_sim::{BTreeMap, Nanos};
 use serde_json::Value;
 
 /// How an operation ended for its client.

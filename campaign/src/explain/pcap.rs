@@ -8,7 +8,7 @@ use crate::base::user_error::UserError;
 use crate::options::ReplayArgs;
 use crate::run::trial::Trial;
 use crate::store::target::ReplayTarget;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::{SocketChannel, TrafficEvent, TrafficKind};
 
 const NANOSECOND_MAGIC: u32 = 0xa1b2_3c4d;

@@ -1,7 +1,7 @@
 //! Formats threads, tasks and their backtraces, with the user's frames first.
 
 use super::{at_most, call_chain, seconds};
-use seedfast_sim::__private::MAIN_THREAD;
+use seedfast_sim::MAIN_THREAD;
 use seedfast_sim::explanation::{Explanation, SourceFrame, ThreadSnapshot, TrafficKind, WaitKind};
 use seedfast_sim::sorting::SharedSort;
 

@@ -1,6 +1,6 @@
 //! Counts the arrivals of a trace on each link, as the world does when a deviation waits for its message.
 
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
 
 /// The sending and the receiving endpoint.

@@ -25,9 +25,11 @@ const QUEUED: usize = 16;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Census {
+    /// The bounds within which the schedules were counted.
     pub bounds: ExplorationBounds,
     /// By the number of deviations, from 0. It ends before the bound if a schedule of its last level has failed.
     pub levels: Vec<CensusLevel>,
+    /// The tests and their requests, if the faults are at requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<RequestCensus>,
 }
@@ -36,9 +38,11 @@ pub struct Census {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CensusLevel {
+    /// Number of schedules that are run.
     pub schedules: u64,
     /// Number of further ones that are equivalent to one of these. They are neither run nor extended.
     pub skipped: u64,
+    /// Number of those schedules by the kind of their last deviation.
     pub by_last_deviation: BTreeMap<DeviationKind, u64>,
 }
 

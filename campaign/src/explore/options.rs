@@ -67,15 +67,23 @@ pub(crate) struct ExploreArgs {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExplorationBounds {
+    /// Maximum number of faults in one schedule.
     pub bound: u8,
+    /// The seed of the workload, the latencies and all other draws.
     pub seed: u64,
+    /// The kinds of faults.
     pub deviations: BTreeSet<DeviationKind>,
+    /// Simulated time from which faults are injected.
     pub from: Nanos,
+    /// Simulated time before which faults are injected.
     pub until: Nanos,
+    /// Whether faults end with the last response that a client receives, if no request follows.
     pub ends_when_idle: bool,
+    /// How much later a delayed message or a duplicate arrives.
     pub delay: Nanos,
     /// `None` for programs, which crash at their calls and are restarted by their supervisor.
     pub downtime: Option<Nanos>,
+    /// Whether a schedule is left out if it is equivalent to another one.
     pub skips_equivalent: bool,
     /// The values of `--test`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

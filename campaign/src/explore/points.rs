@@ -7,12 +7,11 @@ use super::arrivals::ArrivalCounter;
 use super::options::ExplorationBounds;
 use super::volatile::VolatileState;
 use seedfast_boundary::{Instant, ObservationKind};
-use seedfast_sim::__private::{BTreeMap, BTreeSet, ProgramFault, offered_crash};
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
-use seedfast_sim::{Nanos, Timed};
+use seedfast_sim::{BTreeMap, BTreeSet, Nanos, ProgramFault, Timed, offered_crash};
 
 /// A place in a run. It is the same in all runs that are equal up to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,10 +10,9 @@ use super::points::{self, DeviationCause, DeviationPoint};
 use crate::base::user_error::UserError;
 use crate::run::rerun::Subject;
 use crate::run::trial::Trial;
-use seedfast_sim::__private::BTreeMap;
 use seedfast_sim::scope::{DeviationKind, ExplorationScope};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Plan, Scenario, Timed, World};
+use seedfast_sim::{BTreeMap, Plan, Scenario, Timed, World};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of expansions that are kept. Workers take schedules in order, so they need only the latest ones.

@@ -3,8 +3,8 @@
 //! It errs in one direction only: whatever is not known to be durable counts as volatile.
 
 use seedfast_boundary::OperationId;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::trace::{EventKind, TurnCause};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// What the devices of one node may hold in their caches.
 #[derive(Default)]

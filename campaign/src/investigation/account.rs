@@ -9,9 +9,8 @@ use crate::run::trial::Trial;
 use crate::show::picture::PictureUse;
 use crate::show::{self, Drawing};
 use crate::shrink::Shrunk;
-use seedfast_sim::__private::{FailureRecord, PlanKey, ProgramFault, names_node};
 use seedfast_sim::explanation::Explanation;
-use seedfast_sim::{Nanos, Scenario};
+use seedfast_sim::{FailureRecord, Nanos, PlanKey, ProgramFault, Scenario, names_node};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

@@ -2,8 +2,7 @@
 
 use seedfast_boundary::PeerSet;
 use seedfast_harness::assumptions::ClusterAssumption;
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::{Nanos, Plan};
+use seedfast_sim::{Nanos, Plan, PlanKey};
 
 const DAY: Nanos = 24 * 3600 * 1_000_000_000;
 

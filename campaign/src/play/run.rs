@@ -8,9 +8,8 @@ use crate::run::events::{self, Descriptions};
 use crate::run::execute;
 use crate::show;
 use crate::show::picture::{Picture, RunResults};
-use seedfast_sim::__private::DescribedWrite;
 use seedfast_sim::trace::{EventKind, Memory};
-use seedfast_sim::{Nanos, Plan, RunOutput, RunRequest, World};
+use seedfast_sim::{DescribedWrite, Nanos, Plan, RunOutput, RunRequest, World};
 use serde_json::{Value, json};
 use std::time::Duration;
 

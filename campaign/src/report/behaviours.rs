@@ -2,7 +2,7 @@
 
 use crate::base::text::{count, grouped};
 use crate::engine::behaviours::BehaviourCurve;
-use seedfast_sim::__private::FLAT_SEEDS;
+use seedfast_sim::FLAT_SEEDS;
 use serde_json::{Value, json};
 
 /// Describes the curve in one line, which follows the word "behaviours".

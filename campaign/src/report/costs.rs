@@ -4,8 +4,8 @@ use super::conclusion::Conclusion;
 use super::summary::labelled;
 use crate::base::duration::approximate;
 use crate::base::text::{Paint, count, grouped};
-use seedfast_sim::__private::{CostEvidence, SeedMaximum, SizeEvidence, costs_of, sizes_of};
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{CostEvidence, SeedMaximum, SizeEvidence, costs_of, sizes_of};
 use serde_json::{Value, json};
 
 /// Formats the costs and sizes of the scenarios that held, in at most `most` lines.

@@ -3,8 +3,8 @@
 use super::notes::{self, NOTE_SUBJECT};
 use crate::base::text::{Paint, count, grouped, percent, wrapped};
 use crate::run::known::TO_REVIEW;
-use seedfast_harness::__private::{ROLE_SUBJECT, RULE_SUBJECT};
 use seedfast_harness::warnings::FAULTS;
+use seedfast_harness::{ROLE_SUBJECT, RULE_SUBJECT};
 use seedfast_sim::evidence::{Evidence, EvidenceWarning, SubjectEvidence};
 use serde_json::{Map, Value, json};
 use std::fmt::Write as _;

@@ -7,7 +7,7 @@ use crate::explain::at_most;
 use crate::explore::requests::tally::{
     FINDING, OUTCOMES, REPEATABLE, RequestCensus, RequestGroup, RequestTally, outcome_of, test_name,
 };
-use seedfast_sim::__private::SuiteTest;
+use seedfast_sim::SuiteTest;
 use seedfast_sim::sorting::SharedSort;
 use serde_json::{Value, json};
 use std::cmp::Reverse;

@@ -4,7 +4,7 @@ use super::conclusion::Conclusion;
 use super::kinds::known_line;
 use crate::base::text::{Paint, clipped, count};
 use crate::run::known::{KnownTally, review_items};
-use seedfast_sim::__private::NO_TIMEOUT;
+use seedfast_sim::NO_TIMEOUT;
 use seedfast_sim::evidence::{Evidence, EvidenceWarning};
 use seedfast_sim::sorting::SharedSort;
 use serde_json::{Value, json};

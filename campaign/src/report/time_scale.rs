@@ -7,9 +7,8 @@ use super::conclusion::Conclusion;
 use super::notes::NOTE_SUBJECT;
 use crate::base::duration::approximate;
 use seedfast_harness::sampler::MILLI;
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::Plan;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{Plan, PlanKey};
 use serde_json::{Value, json};
 
 const MAIN_TIMEOUT: &str = "the main timeout";

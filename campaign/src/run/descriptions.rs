@@ -3,11 +3,9 @@
 use crate::base::panics::quietly;
 use crate::base::text::clipped;
 use crate::run::execute;
-use seedfast_boundary::__private::{LIBRARY_LINE, one_line};
-use seedfast_boundary::{Kind, NodeId, ObservationKind, OperationId, Process};
-use seedfast_sim::__private::DescribedWrite;
+use seedfast_boundary::{Kind, LIBRARY_LINE, NodeId, ObservationKind, OperationId, Process, one_line};
 use seedfast_sim::trace::Actor;
-use seedfast_sim::{Plan, Scenario, Scene};
+use seedfast_sim::{DescribedWrite, Plan, Scenario, Scene};
 use std::collections::HashMap;
 
 /// Maximum number of characters of a request, a response, a step or a write.

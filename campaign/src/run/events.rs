@@ -3,16 +3,15 @@
 use crate::base::user_error::UserError;
 pub(crate) use crate::run::descriptions::Descriptions;
 pub(crate) use crate::run::submissions::Submissions;
-use seedfast_boundary::__private::{OWN_MESSAGES, one_line};
-use seedfast_boundary::ObservationKind;
-use seedfast_sim::__private::{NOTICE, is_broken_contract};
+use seedfast_boundary::{OWN_MESSAGES, ObservationKind, one_line};
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
+use seedfast_sim::{NOTICE, is_broken_contract};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, VecDeque};
 use std::str::FromStr;
 
 /// A violation that the model of Linux detected: the invariant and what happened, separated by a line break.
-pub const VIOLATION: ObservationKind = seedfast_sim::__private::VIOLATION;
+pub const VIOLATION: ObservationKind = seedfast_sim::VIOLATION;
 
 /// Explains the columns of a line and the marks in it; printed above the lines.
 pub(crate) const LEGEND: &str =
@@ -157,7 +156,6 @@ fn logged_line(line: &str) -> EventKind<'_> {
 }
 
 /// Formats a trace's hash as it is printed everywhere.
-#[doc(hidden)]
 pub fn hash(trace_hash: u128) -> String {
     format!("{trace_hash:032x}")
 }

@@ -3,10 +3,12 @@
 use crate::base::hint::ReplayHint;
 use crate::base::panics::quietly;
 use crate::base::user_error::UserError;
-use seedfast_sim::__private::{DescribedWrite, run_plan, with_described_writes};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, Scene, World};
+use seedfast_sim::{
+    DescribedWrite, Outcome, Plan, RunOutput, RunRequest, Scenario, Scene, World, run_plan,
+    with_described_writes,
+};
 
 /// Runs `plan`, drawn for `seed` or read from a bundle, and writes the trace to `sink`.
 ///
@@ -109,7 +111,6 @@ pub(crate) fn scene(scenario: &dyn Scenario, seed: u64, plan: &Plan) -> Result<B
 }
 
 /// Calls `create`, which creates a scene for an executor, and turns its panic into the reason for a refusal.
-#[doc(hidden)]
 pub fn refusing_on_panic<T>(create: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     quietly(create).unwrap_or_else(|panic| Err(format!("it panicked when it created its scene: {panic}")))
 }

@@ -2,9 +2,8 @@
 
 use super::template::template;
 use crate::base::secrets::{mask, mask_data, mask_within_names};
-use seedfast_sim::__private::{FailureIdentity, FailureRecord};
-use seedfast_sim::Outcome;
 use seedfast_sim::explanation::Explanation;
+use seedfast_sim::{FailureIdentity, FailureRecord, Outcome};
 use std::borrow::Cow;
 use std::fmt;
 
@@ -14,6 +13,7 @@ const LONGEST_ERROR: usize = 500;
 /// One bug, as far as its failures show.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FailureKind {
+    /// The name of the judge that was violated.
     pub invariant: String,
     /// One line without secrets: `suite: test_pay: AssertionError: charged # times`.
     pub name: String,
@@ -53,6 +53,7 @@ impl FailureKind {
         FailureKind { invariant: invariant.to_owned(), name: name.to_owned(), coarse: None }
     }
 
+    /// Returns the kind of a failure.
     pub fn of_identity(identity: &FailureIdentity) -> Self {
         // Secrets go first, because a part of one could not be recognised later.
         let FailureIdentity { invariant, rule, program, test, error, frames } = masked(identity);

@@ -2,9 +2,8 @@
 
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::FailureKind;
-use seedfast_sim::__private::{KEY_MARK, NO_RECOVERY};
 use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
-use seedfast_sim::{KnownFailures, Outcome, Scenario, Violation};
+use seedfast_sim::{KEY_MARK, KnownFailures, NO_RECOVERY, Outcome, Scenario, Violation};
 use serde::{Deserialize, Serialize};
 
 /// The kind of the doubts that are items to review. As evidence they add up over seeds and shards.
@@ -13,8 +12,9 @@ pub const TO_REVIEW: &str = "to-review";
 /// What precedes the fault in the kind of an item.
 pub const ITEM_MARK: &str = "; fault: ";
 
-/// The first words of the names of those requests that had no name in 0.1.4.
+/// The first word of the names of requests over AMQP.
 pub const AMQP: &str = "AMQP";
+/// The first word of the names of requests to MongoDB.
 pub const MONGODB: &str = "MongoDB";
 
 /// Whether 0.1.4 had no name for a request.

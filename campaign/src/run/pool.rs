@@ -21,7 +21,6 @@ use std::time::{Duration, Instant};
 pub(crate) const MOST_JOBS: u64 = 4096;
 
 /// Returns the default number of workers: one for each processor.
-#[doc(hidden)]
 pub fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
@@ -231,6 +230,7 @@ impl RunPace {
     }
 }
 
+/// Runs a trial, or a branch of it, on this thread and without a trace.
 pub fn run_one(world: &mut World, scenario: &dyn Scenario, (case, branch): &PooledRun) -> PooledResult {
     match branch {
         Some(branch) => execute::branch(world, scenario, case.seed, &case.plan, *branch),

@@ -9,10 +9,9 @@ use crate::run::failure_kind::FailureKind;
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
-use seedfast_sim::__private::{PlanKey, TriggerAction};
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Nanos, Plan, Scenario, Schedule};
+use seedfast_sim::{Fault, Nanos, Plan, PlanKey, Scenario, Schedule, TriggerAction};
 use serde::{Deserialize, Serialize};
 use std::mem::{Discriminant, discriminant};
 

@@ -5,9 +5,8 @@ use crate::base::{interrupt, panics};
 use crate::run::rerun::Capped;
 use crate::run::{execute, executor};
 use seedfast_boundary::{Instant, NodeId};
-use seedfast_sim::__private::DescribedWrite;
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Outcome, Plan, RunOutput, RunRequest, Scenario, World};
+use seedfast_sim::{DescribedWrite, Outcome, Plan, RunOutput, RunRequest, Scenario, World};
 use std::ops::ControlFlow;
 use std::time::Duration;
 

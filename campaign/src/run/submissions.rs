@@ -3,7 +3,7 @@
 use crate::base::text::count;
 use crate::run::descriptions::Descriptions;
 use seedfast_boundary::OperationId;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::trace::{Actor, Event, EventKind, TracedStep, TurnCause};
 
 /// A submitted chain of writes and syncs.

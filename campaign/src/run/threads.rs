@@ -3,7 +3,7 @@
 //! A booted cluster belongs to the thread that has started it, so a stage on new threads would have to boot again.
 
 use crate::base::stack::scenario_thread;
-use seedfast_sim::__private::{BTreeMap, TreeEntry};
+use seedfast_sim::{BTreeMap, TreeEntry};
 use std::io;
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -4,11 +4,10 @@ use super::events;
 use super::rerun::Subject;
 use super::trial::Trial;
 use crate::base::user_error::UserError;
-use seedfast_sim::__private::list_fired_strikes;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::trace::EventKind;
-use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed, World};
+use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed, World, list_fired_strikes};
 
 /// This is enough for a few elections, and leaves the fault within a run of a few seconds.
 const EXTRA_WAIT: Nanos = 1_000_000_000;

@@ -7,11 +7,10 @@ use crate::run::execute;
 use crate::run::pool::PooledRun;
 use crate::run::trial::Trial;
 use crate::run::triggers::extend_deadlines;
-use seedfast_sim::__private::{PlanKey, ProgramFault, SuiteTest};
 use seedfast_sim::draw::{Branch, KeyedDraws};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Plan, Scenario, Schedule, Timed};
+use seedfast_sim::{Fault, Nanos, Plan, PlanKey, ProgramFault, Scenario, Schedule, SuiteTest, Timed};
 
 /// The purposes of the draws.
 const BRANCHES: u64 = 0;

@@ -2,8 +2,7 @@
 
 use super::messages::Class;
 use super::picture::Picture;
-use seedfast_sim::__private::NamedOperation;
-use seedfast_sim::{Nanos, Outcome};
+use seedfast_sim::{NamedOperation, Nanos, Outcome};
 
 pub(super) fn operations(outcome: &Outcome) -> &[NamedOperation] {
     outcome.failures.first().map_or(&[], |failure| &failure.operations)

@@ -4,7 +4,7 @@
 use super::messages::Class;
 use super::picture::Picture;
 use super::record::{RecordDetail, WORLD};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 

@@ -6,9 +6,8 @@ use super::record::{ShownRecord, WORLD};
 use crate::base::secrets::mask_data;
 use crate::explain::{FailureStory, WindowLine};
 use crate::shrink::case::time;
-use seedfast_sim::__private::BTreeSet;
-use seedfast_sim::Nanos;
 use seedfast_sim::explanation::{ActionKind, ProgramAction};
+use seedfast_sim::{BTreeSet, Nanos};
 
 /// The records that are the simulator's own bookkeeping.
 const BOOKKEEPING: [&str; 6] =

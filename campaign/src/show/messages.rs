@@ -2,7 +2,7 @@
 
 use super::record::WORLD;
 use crate::run::events::Descriptions;
-use seedfast_boundary::__private::LINK_CONTROL;
+use seedfast_boundary::LINK_CONTROL;
 use seedfast_sim::trace::{Actor, Event, EventKind, SendOutcome, TurnCause};
 use std::collections::HashMap;
 

@@ -42,10 +42,12 @@ use crate::store::bundle;
 use crate::store::target;
 use picture::{MOST_RECORDS, Picture, PictureUse, RunResults};
 use seedfast_boundary::ObservationKind;
-use seedfast_sim::__private::{STORM, StateChange, with_state_changes};
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::{EventKind, Memory};
-use seedfast_sim::{Nanos, NoTrace, Outcome, Plan, RunOutput, RunRequest, Scenario, World};
+use seedfast_sim::{
+    Nanos, NoTrace, Outcome, Plan, RunOutput, RunRequest, STORM, Scenario, StateChange, World,
+    with_state_changes,
+};
 use serde_json::{Value, json};
 use std::time::Duration;
 

@@ -7,10 +7,9 @@ use super::steps::{self, ExplainedStep, RawObservation};
 use super::{columns, spans};
 use crate::explain::faults::{self, FaultWording, InjectedFault};
 use crate::run::events::{Descriptions, EventFormatter, Submissions, named_message};
-use seedfast_boundary::__private::IDLE_MARK;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_boundary::IDLE_MARK;
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
-use seedfast_sim::{Broken, Nanos, Plan, Scenario, WALL_EPOCH};
+use seedfast_sim::{BTreeMap, Broken, Nanos, Plan, Scenario, WALL_EPOCH};
 use serde::Serialize;
 
 /// The results of one run from which a picture is made.

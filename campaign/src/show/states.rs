@@ -2,8 +2,8 @@
 
 use super::{Drawing, anomaly};
 use crate::base::text::{abbreviated, clipped, with_short_sets};
-use seedfast_boundary::__private::one_line;
-use seedfast_sim::__private::names_node;
+use seedfast_boundary::one_line;
+use seedfast_sim::names_node;
 use seedfast_sim::sorting::SharedSort;
 
 /// Maximum number of characters of the state of a node that is not a culprit.

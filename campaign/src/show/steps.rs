@@ -5,7 +5,7 @@
 //! of observation, so the step of each kind is first derived from groups with equally many observations and lines. An
 //! observation without a matching step is shown unchanged.
 
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 use std::collections::{HashMap, VecDeque};
 

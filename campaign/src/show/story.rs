@@ -21,9 +21,8 @@ use crate::base::text::{clipped, with_short_sets};
 use crate::explain::faults::{FaultCourse, InjectedFault};
 use crate::explain::seconds;
 use relevance::{LINE_WEIGHT, library_line_weights, prominence, relevance, select};
-use seedfast_sim::__private::{BTreeSet, names_node, reporting_client};
-use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeSet, Nanos, names_node, reporting_client};
 use std::ops::Range;
 
 /// Maximum number of characters of a row's text.

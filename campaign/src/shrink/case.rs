@@ -3,9 +3,10 @@
 
 use crate::store::bundle::SavedVerdict;
 use seedfast_boundary::Duration;
-use seedfast_sim::__private::{FaultDescription, PlanNumbers, each_size};
 use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Schedule, Target};
+use seedfast_sim::{
+    Cut, Disk, Fault, FaultDescription, Loss, Nanos, Network, Place, PlanNumbers, Schedule, Target, each_size,
+};
 use twox_hash::XxHash3_128;
 
 pub(crate) use crate::run::trial::Trial;
@@ -309,8 +310,7 @@ pub(crate) fn time(nanos: Nanos) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::__private::PlanKey;
-    use seedfast_sim::{Plan, Timed};
+    use seedfast_sim::{Plan, PlanKey, Timed};
 
     #[test]
     fn trailing_zeros_are_not_counted_as_digits() {

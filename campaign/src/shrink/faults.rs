@@ -1,9 +1,10 @@
 //! Generates replacements for a fault: the same one with less effect, or another one that is easier to understand.
 
 use super::case::{CALM_NETWORK, changed};
-use seedfast_sim::__private::FaultDescription;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Atlas, Caches, Cut, Disk, Fault, Loss, Nanos, Network, Place, Schedule, Target};
+use seedfast_sim::{
+    Atlas, Caches, Cut, Disk, Fault, FaultDescription, Loss, Nanos, Network, Place, Schedule, Target,
+};
 
 /// A crash is tried after every number of outputs of a turn below this one.
 const OUTPUTS: u16 = 8;

@@ -4,9 +4,10 @@
 use super::case::{CALM_NETWORK, Trial, calm_disk, time};
 use crate::explain::faults::{self, FaultCourse, FaultWording, InjectedFault};
 use seedfast_boundary::Media;
-use seedfast_sim::__private::{PlanKey, PlanNumbers};
 use seedfast_sim::trace::{Actor, Event, EventKind, ImageWrite, TurnCause};
-use seedfast_sim::{Clock, Cut, Disk, Fault, Nanos, Network, Scenario, Schedule, Timed};
+use seedfast_sim::{
+    Clock, Cut, Disk, Fault, Nanos, Network, PlanKey, PlanNumbers, Scenario, Schedule, Timed,
+};
 use std::collections::BTreeMap;
 
 /// Returns a line for every fault of a case; `trace` is that of its run.

@@ -9,8 +9,10 @@ use super::cast::node_count;
 use super::lab::TrialRunner;
 use crate::base::user_error::UserError;
 use crate::run::execute;
-use seedfast_sim::__private::{FailureClass, FailureRecord};
-use seedfast_sim::{Fault, Nanos, NoTrace, Plan, RunRequest, Scenario, Schedule, Target, Timed, World};
+use seedfast_sim::{
+    FailureClass, FailureRecord, Fault, Nanos, NoTrace, Plan, RunRequest, Scenario, Schedule, Target, Timed,
+    World,
+};
 
 /// The changes after which a failure still means the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

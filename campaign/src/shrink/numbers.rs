@@ -1,10 +1,9 @@
 //! Finds every number of a plan that can be made simpler, and the simpler numbers to try.
 
 use super::case::{CALM_NETWORK, SYNC, WRITE, changed, digits, strike_sizes};
-use seedfast_sim::__private::{PlanNumbers, each_size};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::PlannedStrike;
-use seedfast_sim::{Clock, Cut, Disk, Fault, Network, Place, Plan, Schedule};
+use seedfast_sim::{Clock, Cut, Disk, Fault, Network, Place, Plan, PlanNumbers, Schedule, each_size};
 
 /// A number of a plan, with a function that replaces it.
 pub(crate) struct Knob {
@@ -314,8 +313,7 @@ fn set_blocks(fault: &mut Fault, value: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::__private::PlanKey;
-    use seedfast_sim::Timed;
+    use seedfast_sim::{PlanKey, Timed};
 
     #[test]
     fn simpler_numbers_are_ordered_and_exclude_the_number_itself() {

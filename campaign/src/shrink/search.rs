@@ -14,9 +14,8 @@ use super::lab::TrialRunner;
 use super::liveness::LivenessGuard;
 use super::{cast, faults, numbers};
 use crate::base::user_error::UserError;
-use seedfast_sim::__private::{PlanKey, PlanNumbers};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Fault, Nanos, Plan, Scenario, Target, Timed, Turns};
+use seedfast_sim::{Fault, Nanos, Plan, PlanKey, PlanNumbers, Scenario, Target, Timed, Turns};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -4,8 +4,7 @@
 //! end at one, before the failure that it records.
 
 use super::bundle::SavedVerdict;
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::Plan;
+use seedfast_sim::{Plan, PlanKey};
 
 /// What the verdicts of 0.1.7 say of a caught panic.
 const CAUGHT_REMARK: &str = "the node has caught this panic";

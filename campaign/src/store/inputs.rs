@@ -2,9 +2,8 @@
 
 use crate::store::machine::MachineRecord;
 use crate::store::scenario_files;
-use seedfast_sim::__private::hash_in_pieces;
-use seedfast_sim::Scenario;
 use seedfast_sim::sorting::CollectTree;
+use seedfast_sim::{Scenario, hash_in_pieces};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

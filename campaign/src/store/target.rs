@@ -10,8 +10,7 @@ use crate::run::execute;
 use crate::run::failure_kind::FailureKind;
 use crate::store::bundle::{Bundle, SavedVerdict};
 use crate::store::{scenario_files, scenarios};
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::{Plan, Scenario};
+use seedfast_sim::{Plan, PlanKey, Scenario};
 use std::path::Path;
 
 /// The run to replay.

@@ -17,9 +17,8 @@
 use super::written_times::{with_units, without_units};
 use crate::base::exact_time::{TIME_UNITS, TimeUnit, exact_down_to};
 use crate::base::layout;
-use seedfast_sim::__private::{PlanKey, PlanNumbers};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Plan, Schedule, Timed};
+use seedfast_sim::{Plan, PlanKey, PlanNumbers, Schedule, Timed};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value, json};

@@ -15,8 +15,7 @@ use crate::store::bundle::Bundle;
 use crate::store::scenarios;
 use crate::store::target::ReplayTarget;
 use seedfast_harness::inert;
-use seedfast_sim::__private::LiveRecord;
-use seedfast_sim::Scenario;
+use seedfast_sim::{LiveRecord, Scenario};
 use std::collections::BTreeMap;
 
 /// Returns the name of a scenario with these values of `--set`.

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 pub use text::{CUT_MARK, printable};
 
+/// The bytes with which a client begins a connection of HTTP/2.
 pub const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// A request or a reply.
@@ -20,13 +21,17 @@ pub struct WireMessage {
 /// A request with its reply, or a message that the server sent by itself.
 #[derive(Default)]
 pub struct TrafficExchange<Meaning = DataAccess> {
+    /// The client's message, unless the server sent by itself.
     pub request: Option<WireMessage>,
     /// What is known of the request besides its text.
     pub typed: Meaning,
+    /// The server's message, if there is one.
     pub reply: Option<WireMessage>,
+    /// The properties by which a report selects exchanges.
     pub traits: ExchangeTraits,
 }
 
+/// The properties of an exchange that do not depend on its protocol.
 #[derive(Clone, Copy, Default)]
 pub struct ExchangeTraits {
     /// Whether no reply is due, or it is unknown which message would be the reply.
@@ -48,21 +53,27 @@ pub struct ExchangeTraits {
 }
 
 impl<Meaning: Default> TrafficExchange<Meaning> {
+    /// Creates an exchange of a request that has no reply yet.
     pub fn of_request(range: Range<usize>, text: String) -> Self {
         TrafficExchange { request: Some(WireMessage { range, text }), ..Self::default() }
     }
 
+    /// Creates an exchange of a message that the server sent by itself.
     pub fn of_server(range: Range<usize>, text: String) -> Self {
         let traits = ExchangeTraits { is_one_way: true, ..ExchangeTraits::default() };
         TrafficExchange { reply: Some(WireMessage { range, text }), traits, ..Self::default() }
     }
 }
 
+/// The family of protocols to which an exchange belongs.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub enum WireProtocol {
+    /// Neither of the others.
     #[default]
     Unknown,
+    /// HTTP, and the protocols over it.
     Http,
+    /// The protocol of a database.
     Database,
 }
 
@@ -71,6 +82,7 @@ pub enum WireProtocol {
 pub enum DataAccess {
     /// It is a login or the like.
     Routine,
+    /// It only reads.
     Read,
     /// It writes, or is not known to read.
     #[default]

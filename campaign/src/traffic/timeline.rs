@@ -13,32 +13,42 @@ const ALIGNED: usize = 52;
 /// A place in the order of all actions and events of sockets.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StoryMoment {
+    /// The index of an action, and a position among the events of sockets at that index.
     pub order: (usize, usize),
+    /// The simulated time in nanoseconds.
     pub at: u64,
 }
 
 impl StoryMoment {
+    /// A moment after all others.
     pub const NEVER: Self = StoryMoment { order: (usize::MAX, 0), at: u64::MAX };
 
+    /// Returns the moment of the action with this index.
     pub fn of_action(index: usize, action: &ProgramAction) -> Self {
         StoryMoment { order: (index, usize::MAX), at: action.at }
     }
 }
 
+/// One line of a timeline.
 pub struct StoryRow {
+    /// Its place in the timeline.
     pub moment: StoryMoment,
+    /// Whether rows before it were left out.
     pub follows_omission: bool,
     who: String,
     text: String,
+    /// The reply or the result, which may be empty.
     pub outcome: String,
 }
 
 impl StoryRow {
+    /// Creates the row in which the host `who` does `text`.
     pub fn new(moment: StoryMoment, who: String, text: String, outcome: String) -> Self {
         StoryRow { moment, follows_omission: false, who, text, outcome }
     }
 }
 
+/// Formats rows so that their hosts and their outcomes form columns.
 pub fn aligned(rows: &[StoryRow]) -> Vec<String> {
     let hosts = rows.iter().map(|row| row.who.len()).max().unwrap_or(0);
     let texts = rows.iter().filter(|row| !row.outcome.is_empty()).map(|row| row.text.len());
@@ -58,6 +68,7 @@ pub fn letter(number: usize) -> String {
     format!("({}{round})", char::from(b'a' + (number % 26) as u8))
 }
 
+/// Formats a reply as an outcome. Of a long one, it keeps the part around `values`.
 pub fn reply_text(reply: &str, values: &[String]) -> String {
     format!("=> {}", excerpt(reply, values, REPLY_WIDTH))
 }

@@ -4,7 +4,7 @@
 //! needs. Bisection would therefore go astray. Instead a step function is fitted to all samples, by penalised maximum
 //! likelihood, and the next samples are taken where it rises.
 
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// The log-likelihood that a step has to gain. Noise seldom gains as much.

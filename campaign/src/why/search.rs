@@ -8,8 +8,7 @@ use crate::run::trial::Trial;
 use crate::run::variation;
 use crate::show::anomaly;
 use crate::store::other_failures::OtherFailures;
-use seedfast_sim::__private::BTreeSet;
-use seedfast_sim::{Nanos, Scenario};
+use seedfast_sim::{BTreeSet, Nanos, Scenario};
 use std::ops::ControlFlow;
 
 /// Number of runs that are added to a position at once.

@@ -6,10 +6,9 @@ use crate::run::{events, variation};
 use seedfast_boundary::{Input, Now, Outbox, Process};
 use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_scenarios::toy::TOY_DOUBLE_VOTE;
-use seedfast_sim::__private::run_plan;
 use seedfast_sim::draw::KeyedDraws;
 use seedfast_sim::trace::Memory;
-use seedfast_sim::{RunRequest, Scenario, World};
+use seedfast_sim::{RunRequest, Scenario, World, run_plan};
 
 #[test]
 fn a_branch_has_the_same_events_until_its_time_and_others_after_it() {

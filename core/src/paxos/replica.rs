@@ -401,7 +401,7 @@ pub fn time_step(replica: &Replica<impl ChunkedMachine>, now: Now) -> Option<Tim
 /// Returns the position of a replica's journal, once it has read that.
 pub fn journal_position(replica: &Replica<impl ChunkedMachine>) -> Option<u64> {
     let ReplicaState::Running(running) = &replica.state else { return None };
-    Some(seedfast_runtime::__private::durable_position(&running.storage.journal))
+    Some(seedfast_runtime::durable_position(&running.storage.journal))
 }
 
 /// Responds to a client or an operator in place of a replica that does not run.

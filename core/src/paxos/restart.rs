@@ -76,7 +76,7 @@ impl Restart {
             queue_depth: start.queue_depth.saturating_sub(u32::from(start.devices.len() > 1)),
         };
         let mut recovery = Recovery::begin(setting, out).with_read_ahead();
-        seedfast_runtime::__private::choose_incarnation(&mut recovery, strict_incarnation);
+        seedfast_runtime::choose_incarnation(&mut recovery, strict_incarnation);
         let settings = GroupSettings::own(start.cluster, config, machine);
         Restart {
             start,

@@ -23,7 +23,7 @@ use super::{Ballot, Slot};
 use crate::journal::{Checkpoint, Layout, record_of};
 use crate::{ObservationKind, Outbox, invariant};
 use alloc::format;
-use seedfast_runtime::__private::JournalInternals;
+use seedfast_runtime::JournalInternals;
 
 /// Number of slots by which the decided prefix grows before it is written to the journal although there is no other
 /// record to write.

@@ -18,7 +18,7 @@ use crate::time::{Duration, Instant, Now};
 use crate::{invariant, requires};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use seedfast_runtime::__private::JournalInternals;
+use seedfast_runtime::JournalInternals;
 
 /// Length in bytes of the value's id, which precedes the value in the payload of a vote.
 pub(crate) const ID: usize = 8;

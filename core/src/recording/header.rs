@@ -6,7 +6,7 @@ use crate::paxos::{Config, FIRST_VERSION};
 use crate::time::{Duration, WallTime};
 use alloc::string::String;
 use alloc::vec::Vec;
-use seedfast_runtime::recording::__private::text;
+use seedfast_runtime::recording::text;
 
 /// The first block of a recording.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,6 +6,7 @@
 mod header;
 
 pub use header::RecordingHeader;
+pub use parts::{decode_header, encode_header, rescue, was_running};
 pub use seedfast_runtime::recording::{
     MAGIC, RecordingEnd, RecordingEntry, RecordingSource, Replay, ReplayDifference, ReplayedTurn, Sink,
     Unreadable, seal,
@@ -13,7 +14,7 @@ pub use seedfast_runtime::recording::{
 
 use crate::runtime::drive::Tap;
 use crate::{Input, Now, Output};
-use seedfast_runtime::recording::__private::{TurnReader, TurnRecorder};
+use seedfast_runtime::recording::{TurnReader, TurnRecorder};
 
 /// The flight recorder of one run of a replica.
 ///
@@ -24,7 +25,7 @@ pub struct Recorder<S: Sink>(TurnRecorder<S>);
 impl<S: Sink> Recorder<S> {
     /// Starts a recording. The sink must write [`MAGIC`] before its first block.
     pub fn new(header: &RecordingHeader, sink: S) -> Self {
-        Recorder(TurnRecorder::new(&__private::encode_header(header), sink))
+        Recorder(TurnRecorder::new(&encode_header(header), sink))
     }
 
     /// Why the recording has ended; `None` while it continues.
@@ -90,46 +91,6 @@ impl<S: RecordingSource> RecordingReader<S> {
     }
 }
 
-/// What the other crates of Seedfast need. It may change in any release.
-#[doc(hidden)]
-pub mod __private {
-    use super::{MAGIC, Recorder, RecordingHeader, RecordingReader, RecordingSource, Sink, Unreadable};
-    use alloc::format;
-    use alloc::string::{String, ToString};
-    use alloc::vec::Vec;
-    use core::convert::Infallible;
-    use seedfast_runtime::recording::__private::ProtocolHeader;
-
-    /// Whether the turn that was just read was still running when its block was written.
-    pub fn was_running<S: RecordingSource>(reader: &RecordingReader<S>) -> bool {
-        reader.turns.was_running()
-    }
-
-    /// Passes the turns so far to the sink, and marks the last one if it is still running.
-    pub fn rescue<S: Sink>(recorder: &mut Recorder<S>) {
-        recorder.0.rescue();
-    }
-
-    /// Returns the content of a recording's first block.
-    pub fn encode_header(header: &RecordingHeader) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        header.encode(&mut bytes);
-        bytes
-    }
-
-    /// Decodes the content of a recording's first block.
-    ///
-    /// # Errors
-    /// Why it is not the header of a replica, and what can replay it.
-    pub fn decode_header(content: &[u8]) -> Result<RecordingHeader, String> {
-        if let Some(ProtocolHeader { protocol, .. }) = ProtocolHeader::decode(content)? {
-            return Err(format!(
-                "it is a recording of the protocol `{protocol}`: replay it with that program"
-            ));
-        }
-        RecordingHeader::decode(content).map_err(|_| Unreadable::<Infallible>::Version(MAGIC[7]).to_string())
-    }
-}
-
+mod parts;
 #[cfg(test)]
 mod tests;

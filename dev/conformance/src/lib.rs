@@ -13,7 +13,6 @@ mod connections;
 mod devices;
 mod driven;
 pub mod host;
-#[doc(hidden)]
 pub mod kit;
 mod messages;
 mod peers;

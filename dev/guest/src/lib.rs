@@ -57,12 +57,7 @@ pub use file_systems::run as file_systems;
 pub use hardware::run as hardware;
 pub use packages::install;
 pub use power::{PowerControl, PowerSettings, run as power};
-
-/// What only the tasks of this repository need. It may change in any release.
-#[doc(hidden)]
-pub mod __private {
-    pub use crate::raft::run as raft;
-}
+pub use raft::run as raft;
 
 use seedfast_torture::TortureError;
 use std::process::{Command, Stdio};

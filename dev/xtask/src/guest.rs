@@ -46,7 +46,7 @@ pub(crate) fn hardware(args: &ServerBinaryArgs) -> TaskResult {
     })?;
     in_a_directory(|directory| {
         shell::build_tests()?;
-        seedfast_guest::__private::raft(&packages(), directory, &shell::target().join("debug/raft"))
+        seedfast_guest::raft(&packages(), directory, &shell::target().join("debug/raft"))
     })
 }
 

@@ -3,8 +3,7 @@
 use crate::Options;
 use crate::subjects::{BASELINES, BenchSubject};
 use cpu_time::ProcessTime;
-use seedfast_sim::__private::{BehaviourSet, FLAT_SEEDS, with_new_behaviours};
-use seedfast_sim::World;
+use seedfast_sim::{BehaviourSet, FLAT_SEEDS, World, with_new_behaviours};
 
 /// The course of one subject, until its first failure or the end of its budget.
 #[derive(Default)]

@@ -3,8 +3,7 @@
 use raft::StoreRequest::{Cas, Get, Put};
 use raft::simulation::{returned, simulated};
 use seedfast::prelude::*;
-use seedfast::simulation::harness::__private::SEED_KINDS;
-use seedfast::simulation::world::__private::{OperatorVerb, PlanKey, run_plan};
+use seedfast::simulation::__private::{OperatorVerb, PlanKey, SEED_KINDS, run_plan};
 use seedfast::simulation::world::strike::StrikeEffect;
 use seedfast::simulation::world::trace::NoTrace;
 use seedfast::simulation::world::{Plan, RunRequest, World};

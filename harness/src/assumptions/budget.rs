@@ -3,9 +3,8 @@
 use super::LastingFault;
 use super::declared::{FaultAssumptions, leaves_one};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::{FaultDescription, NodeOutage};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::{Fault, Impairment, Target};
+use seedfast_sim::{Fault, FaultDescription, Impairment, NodeOutage, Target};
 
 /// Returns the memberships that may be in effect now or later, or at least those in which the given nodes weigh most.
 type PossibleMembers<'a> = &'a dyn Fn(PeerSet) -> Vec<PeerSet>;

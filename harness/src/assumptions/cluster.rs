@@ -1,9 +1,8 @@
 //! The statements with which a protocol rules out an age of its cluster (`docs/protocols/worlds.md`).
 
 use crate::sampler::SECOND;
-use seedfast_sim::__private::{OperatorVerb, PlanKey};
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Nanos, Plan};
+use seedfast_sim::{Nanos, OperatorVerb, Plan, PlanKey};
 
 /// The greatest uptime in a cluster that is not aged.
 pub const MAX_USUAL_UPTIME: Nanos = 30 * 24 * 3600 * SECOND;

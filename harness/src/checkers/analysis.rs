@@ -1,8 +1,7 @@
 //! What a checker found, and what it examined.
 
 use super::ConsistencyModel;
-use seedfast_sim::__private::CycleLink;
-use seedfast_sim::Violation;
+use seedfast_sim::{CycleLink, Violation};
 use std::collections::BTreeMap;
 
 /// Maximum number of anomalies of one name that are explained. All of them are counted.

@@ -1,7 +1,7 @@
 //! The history that every checker reads, whether it comes from a workload, from printed lines or from a file.
 
 use super::Datum;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 

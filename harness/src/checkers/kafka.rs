@@ -4,7 +4,7 @@
 use super::datum::keyword;
 use super::object::KeyHistory;
 use super::{Analysis, Datum, MalformedHistory};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// A record that an operation has sent or polled.
 #[derive(Clone, Copy)]

@@ -2,7 +2,7 @@
 
 use super::object::KeyHistory;
 use super::{Analysis, CompletionType, MalformedHistory};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// Maximum number of separate ranges of the sums that a counter may have.

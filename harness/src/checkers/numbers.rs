@@ -2,7 +2,7 @@
 
 use super::object::{DatumNumbers, KeyHistory};
 use super::{Analysis, CheckSettings, CompletionType, Datum, EntrySource, MalformedHistory};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// Running sums of the additions, by the index of an entry.

@@ -1,7 +1,7 @@
 //! Divides a history into independent objects, one for each key, and has what their checkers share.
 
 use super::{Analysis, ClientHistory, ClientOperation, Datum, MalformedHistory};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// Numbers distinct values from 0, in the order of their first occurrence.

@@ -3,7 +3,7 @@
 
 use super::object::{Insertions, KeyHistory};
 use super::{Analysis, CompletionType, ConsistencyModel, MalformedHistory};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 const REMOVALS: [&str; 2] = ["dequeue", "drain"];

@@ -2,7 +2,7 @@
 
 use super::object::{Insertions, KeyHistory};
 use super::{Analysis, ConsistencyModel, MalformedHistory};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use seedfast_sim::sorting::SharedSort;
 
 /// A read that succeeded, with its distinct elements in ascending order.

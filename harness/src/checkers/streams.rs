@@ -3,7 +3,7 @@
 
 use super::object::{Insertions, KeyHistory};
 use super::{Analysis, CompletionType, Datum, MalformedHistory};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// The numbers in an offset, most significant first. The empty offset precedes every record.
 type StreamOffset = Vec<i64>;

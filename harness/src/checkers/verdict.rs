@@ -4,8 +4,8 @@ use super::{
     Analysis, Anomaly, CheckSettings, ClientHistory, ClientOperation, ConsistencyModel, Datum, EntrySource,
     HistoryKind, MalformedHistory, check_with,
 };
-use seedfast_sim::__private::{FailureClass, FailureRecord, NamedOperation};
 use seedfast_sim::evidence::{Doubt, SubjectEvidence};
+use seedfast_sim::{FailureClass, FailureRecord, NamedOperation};
 
 /// A judge that checks the history against a model.
 #[derive(Clone, Debug)]

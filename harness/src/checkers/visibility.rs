@@ -2,7 +2,7 @@
 
 use super::object::{Insertions, KeyHistory};
 use super::{Analysis, Datum, MalformedHistory};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use seedfast_sim::sorting::SharedSort;
 
 /// Checks that elements become visible in the real-time order of their writes.

@@ -3,7 +3,7 @@
 use super::run::RuleState;
 use super::selector::LineMatcher;
 use super::{LineRule, LineSelector, LogLine, LogRule};
-use seedfast_sim::__private::KernelNotice;
+use seedfast_sim::KernelNotice;
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
 
 /// Parts of a marker that is meant for the simulator's own lines.

@@ -5,9 +5,8 @@ use super::numbers::PrintedNumber;
 use super::selector::{LineMatcher, LineSelector, SelectedLine};
 use super::{AskedMarkers, Judges, KeyScope, LineRule, LogLine, LogPredicate, LogRule, RunLog};
 use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
-use seedfast_sim::__private::{BTreeMap, BTreeSet, FailureClass, FailureRecord, KernelNotice, QuotedLine};
-use seedfast_sim::Violation;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{BTreeMap, BTreeSet, FailureClass, FailureRecord, KernelNotice, QuotedLine, Violation};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 

@@ -4,7 +4,7 @@
 //! It supports any sequential [`SequentialModel`], lets operations in doubt take effect at any time after their
 //! invocation or never, and has a budget: a search that would take longer is [`Finding::Undecided`], never a pass.
 
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 
 /// A sequential object.
 pub trait SequentialModel {

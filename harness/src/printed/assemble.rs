@@ -7,7 +7,7 @@ use super::envelope::{self, Marking};
 use super::words::{self, ResultForm, split_word};
 use super::{HistoryLine, MARKER};
 use crate::checkers::{ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, JepsenEntry};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// Maximum number of different fields that are cut off the entries of one node.
 const MOST_FIELDS: usize = 16;

@@ -4,7 +4,7 @@ use super::MARKER;
 use super::words::{completion, is_function, is_placeholder, split_word};
 use crate::checkers::Datum;
 use crate::judges::fields;
-use seedfast_sim::__private::NOTICE;
+use seedfast_sim::NOTICE;
 use std::borrow::Cow;
 
 const WORD: &str = "history";

@@ -16,9 +16,8 @@ use crate::checkers::{ConsistencyModel, EntrySource};
 use assemble::AssembledHistory;
 use envelope::Marking;
 use seedfast_boundary::{Instant, NodeId};
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Violation;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureRecord, Violation};
 use std::ops::Range;
 
 /// The beginning of a plain entry.

@@ -8,8 +8,8 @@ use crate::checkers::{
     CheckSettings, ClientHistory, ClientOperation, ConsistencyModel, Datum, HistoryKind, check_with,
 };
 use crate::judges::quoted;
-use seedfast_sim::__private::{BTreeMap, FailureRecord, QuotedLine};
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
+use seedfast_sim::{BTreeMap, FailureRecord, QuotedLine};
 
 /// The invariant that a malformed history violates, and the subject of a history without a named judge.
 const HISTORY: &str = "history";

@@ -8,10 +8,9 @@ use super::search::ProtocolSearch;
 use super::{FaultShape, RuleSurface};
 use crate::sampler::Draw;
 use EarlyPattern::{Partition, Restart, Single, Wave};
-use seedfast_sim::__private::LateSelection;
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Network, Ppm, Target};
+use seedfast_sim::{Fault, LateSelection, Nanos, Network, Ppm, Target};
 use std::ops::Range;
 
 /// What happens each time in a seed.

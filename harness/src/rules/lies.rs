@@ -5,9 +5,8 @@ use super::search::ProtocolSearch;
 use super::shapes::shuffle;
 use crate::sampler::Draw;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::{LieRule, LieVerb};
-use seedfast_sim::Timed;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{LieRule, LieVerb, Timed};
 
 /// The probability of each further Byzantine node that the limit allows. Most attacks need all of them.
 const FURTHER_PERCENT: u64 = 80;

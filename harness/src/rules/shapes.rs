@@ -3,9 +3,8 @@
 use super::{HostKind, RuleSurface};
 use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, MICRO, MILLI, SECOND, environment};
-use seedfast_sim::__private::EffectKind;
 use seedfast_sim::strike::{FileFault, ResetPoint, StrikeEffect};
-use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Place, Target};
+use seedfast_sim::{Cut, Disk, EffectKind, Fault, Loss, Nanos, Network, Place, Target};
 
 /// The most that a slow thread loses, in milliseconds: more than tests sleep, and less than their timeouts.
 const THREAD_DELAYS: [u64; 4] = [50, 250, 1_000, 1_000];

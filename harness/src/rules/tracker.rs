@@ -1,14 +1,13 @@
 //! Follows roles and moments through one run, and releases the strikes that wait for them.
 
 use super::{FaultRole, FaultRule, FaultShape, RuleSurface, RuleTrigger};
-use crate::__private::{ROLE_SUBJECT, RULE_SUBJECT};
 use crate::judges::doubts::COMPARE;
 use crate::judges::{LineSelector, LogLine};
+use crate::{ROLE_SUBJECT, RULE_SUBJECT};
 use seedfast_boundary::{Instant, NodeId, PeerSet};
-use seedfast_sim::__private::ProgramFault;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Cut, Fault, Nanos, Schedule};
+use seedfast_sim::{Cut, Fault, Nanos, ProgramFault, Schedule};
 use std::collections::VecDeque;
 
 struct TrackedRole {

@@ -13,13 +13,12 @@ use crate::sampler::generic::FaultFamily;
 use crate::sampler::{Draw, Draws, MILLI, environment};
 pub(super) use distributions::TriggerPattern;
 use distributions::{draw_rule, late_copies, of_programs};
-use seedfast_sim::__private::TriggerAction::{
+use seedfast_sim::TriggerAction::{
     self, Crash, CrashAll, CrashAndDelay, CrashInWrite, Delay, Hold, Isolate, IsolateAndStall, Mute, Pause,
     Stall,
 };
-use seedfast_sim::__private::TriggerRule;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Schedule, Target, Timed};
+use seedfast_sim::{Cut, Disk, Fault, Loss, Nanos, Network, Schedule, Target, Timed, TriggerRule};
 
 /// The greatest latency, whatever the timeout is.
 const LONGEST_LATENCY: Nanos = 100 * MILLI;

@@ -8,7 +8,7 @@ use super::request::{last_offset, steps};
 use super::writers::WriterRoles;
 use super::{ACCOUNTS, FIRST_BALANCE, ReadyWorkload, WorkloadKind, WorkloadRequest};
 use crate::checkers::{CompletionType, Datum};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use seedfast_sim::sorting::SharedSort;
 
 /// The number of empty results in a row that end a queue or a stream. One is no proof: a consumer that has just

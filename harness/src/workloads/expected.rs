@@ -5,7 +5,7 @@
 use super::request::steps;
 use super::{WorkloadKind, WorkloadRequest};
 use crate::checkers::Datum;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// Why a value is expected, from the weakest reason to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,8 +8,7 @@ use super::{ACCOUNTS, FIRST_BALANCE, ReadyWorkload, WorkloadKind, WorkloadReques
 use crate::checkers::{CompletionType, Datum};
 use crate::sampler::{Draws, MICRO, MILLI};
 use seedfast_boundary::random::mix;
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::Nanos;
+use seedfast_sim::{BTreeMap, Nanos};
 use std::collections::VecDeque;
 use std::ops::Range;
 

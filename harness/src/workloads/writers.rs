@@ -3,7 +3,7 @@
 //! A client may be connected to a read-only replica, or to a primary that has been demoted, and a correct store refuses its
 //! writes. So a client has to write only if the final write of a peer is accepted: of a client that it has taken turns with.
 
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The number of alternating writes that make two clients peers. A store with one primary would need a failover between
 /// each two of them, and no write may have met the other node in the meantime.

@@ -1,7 +1,7 @@
 //! Faults at one request, and the latency between regions.
 
 use super::*;
-use seedfast_sim::__private::{ProgramFault, RequestDeviation, RequestFault, RequestPlace};
+use seedfast_sim::{ProgramFault, RequestDeviation, RequestFault, RequestPlace};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Instant;

@@ -1,7 +1,7 @@
 //! Races between threads, spin loops, and the switches that a shrunk schedule lists.
 
 use super::*;
-use seedfast_sim::__private::{ProgramFault, SwitchTrigger, ThreadSwitch};
+use seedfast_sim::{ProgramFault, SwitchTrigger, ThreadSwitch};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 use std::sync::{Condvar, Mutex};
 

@@ -3,7 +3,7 @@
 use super::{ProjectServer, ServerEngine};
 use crate::settings::ProjectSettings;
 use crate::sources::{ProjectFile, mentions, pattern, variables_read_by};
-use seedfast_campaign::__private::{is_secret_name, looks_generated};
+use seedfast_campaign::{is_secret_name, looks_generated};
 use std::collections::BTreeMap;
 
 /// A port of loopback leads to its server. Drivers of MySQL would take `localhost` for a Unix socket.

@@ -9,7 +9,7 @@
 use crate::{Limits, resp};
 
 #[doc(inline)]
-pub use seedfast_runtime::__private::frame::{
+pub use seedfast_runtime::frame::{
     FramedRequest, InvalidFrame, LONGEST_ANSWER, LONGEST_REQUEST, find_request, put_answer, put_request,
     take_answer,
 };

@@ -15,5 +15,5 @@ pub(crate) mod serve;
 
 pub use call::Client;
 #[doc(inline)]
-pub use seedfast_runtime::__private::Connections;
+pub use seedfast_runtime::Connections;
 pub use serve::serve;

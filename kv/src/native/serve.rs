@@ -5,7 +5,7 @@ use crate::slot_map::GroupSlots;
 use seedfast_core::client::REQUEST_HEADER;
 use seedfast_core::runtime::clients::Connection;
 use seedfast_core::runtime::{Runtime, Stream};
-use seedfast_runtime::__private::{HostResponder, RequestRoute, serve_client};
+use seedfast_runtime::{HostResponder, RequestRoute, serve_client};
 
 /// Forwards the requests of one stream to `group` and returns the responses, until either end closes the stream. When
 /// the node [stops](Connections::stop), it accepts no further request and returns once all pending responses are sent.

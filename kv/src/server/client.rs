@@ -7,7 +7,7 @@ use core::cell::{Cell, RefCell};
 use core::task::{Context, Poll, Waker, ready};
 use seedfast_core::Instant;
 use seedfast_core::runtime::{Ends, remember};
-use seedfast_runtime::__private::{ClientRights, PasswordVerdict, VerdictDelay};
+use seedfast_runtime::{ClientRights, PasswordVerdict, VerdictDelay};
 
 pub(super) type PasswordCheck = Rc<dyn Fn(&[u8]) -> PasswordVerdict>;
 

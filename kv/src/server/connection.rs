@@ -11,7 +11,7 @@ use core::task::{Context, Poll};
 use seedfast_core::Buffer;
 use seedfast_core::runtime::Stream;
 use seedfast_core::runtime::clients::{BufferedBytes, Connection, Evicted};
-use seedfast_runtime::__private::is_crowded;
+use seedfast_runtime::is_crowded;
 
 /// Serves one client until either end closes: after `QUIT`, after an invalid request, once the client has closed its
 /// half and has all its replies, when the service [stops](RespService::stop), or when the connection is

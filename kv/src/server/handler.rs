@@ -18,7 +18,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 use seedfast_core::Duration;
-use seedfast_runtime::__private::ClientRights;
+use seedfast_runtime::ClientRights;
 
 /// The capacity, in bytes, above which scratch memory is released.
 const MAX_IDLE_CAPACITY: usize = 16 << 10;

@@ -7,7 +7,7 @@ use super::service::RespService;
 use alloc::boxed::Box;
 use alloc::string::String;
 use seedfast_core::runtime::Stream;
-use seedfast_runtime::__private::{MonitoringRoutes, serve_monitoring};
+use seedfast_runtime::{MonitoringRoutes, serve_monitoring};
 
 /// Replies to one request and closes the stream.
 pub async fn serve<S: Stream>(service: RespService, stream: S) {
@@ -22,7 +22,6 @@ impl RespService {
     }
 }
 
-#[doc(hidden)]
 impl MonitoringRoutes for RespService {
     fn check_ready(&self) -> Result<(), String> {
         self.ready()

@@ -3,7 +3,7 @@
 use super::service::{COUNTERS, RespService};
 use alloc::string::String;
 use core::fmt::Write;
-use seedfast_core::__private::MetricWriter;
+use seedfast_core::MetricWriter;
 
 /// The Redis version that this server reports, because clients choose features by it.
 pub(super) const REDIS_VERSION: &str = "7.0.0";

@@ -17,7 +17,7 @@ use core::pin::Pin;
 use seedfast_core::buffer::{BufferMut, Pool};
 use seedfast_core::client::{Response, Status};
 use seedfast_core::{Buffer, ClusterId, GroupId, Instant, NodeId, Now, invariant};
-use seedfast_runtime::__private::{ClientRights, PasswordVerdict};
+use seedfast_runtime::{ClientRights, PasswordVerdict};
 
 /// A replica as clients reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -339,7 +339,7 @@ impl RespService {
         view.last_leader.set(leader.or(view.last_leader.get()));
     }
 
-    /// Implements [`withdraw_group`](crate::__private::withdraw_group).
+    /// Implements [`withdraw_group`](crate::withdraw_group).
     pub(crate) fn withdraw(&self, group: GroupId) {
         let view = self.view(group);
         view.is_withdrawn.set(true);

@@ -7,25 +7,11 @@
 mod file_system;
 #[cfg(has_model)]
 #[allow(missing_docs, rustdoc::private_intra_doc_links, reason = "it is no interface")]
-mod kernel;
+pub mod kernel;
 mod lifecycle;
 #[cfg(has_model)]
 #[allow(missing_docs, rustdoc::private_intra_doc_links, reason = "it is no interface")]
-mod platform;
+pub mod platform;
 
-#[doc(hidden)]
-pub mod __private {
-    // `seedfast-linux` exports these on every platform, and its paths for them are stable.
-    pub use crate::file_system::FileSystem;
-    pub use crate::lifecycle::{HealthCheck, RestartPolicy};
-
-    #[cfg(has_model)]
-    pub mod kernel {
-        pub use crate::kernel::*;
-    }
-
-    #[cfg(has_model)]
-    pub mod platform {
-        pub use crate::platform::*;
-    }
-}
+pub use file_system::FileSystem;
+pub use lifecycle::{HealthCheck, RestartPolicy};

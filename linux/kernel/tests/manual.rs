@@ -4,5 +4,5 @@
 #[test]
 fn the_manual_lists_what_the_tables_declare() {
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/simulating/calls.md")]
-        .assert_eq(&seedfast_kernel::__private::kernel::page_of_calls());
+        .assert_eq(&seedfast_kernel::kernel::page_of_calls());
 }

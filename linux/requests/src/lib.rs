@@ -7,10 +7,6 @@ mod faults;
 mod support;
 mod wire;
 
-/// What the other crates of Seedfast need. It may change in any release.
-#[doc(hidden)]
-pub mod __private {
-    pub use crate::faults::calm::{CalmRun, run_calmly};
-    pub use crate::support::install;
-    pub use crate::wire::sessions::{explain_failed_test, session_of};
-}
+pub use faults::calm::{CalmRun, run_calmly};
+pub use support::install;
+pub use wire::sessions::{explain_failed_test, session_of};

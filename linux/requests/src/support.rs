@@ -3,14 +3,13 @@
 use crate::faults::again::FindingSchedules;
 use crate::faults::{drawn, survey};
 use crate::wire::{ScriptNames, TrafficDecoder};
-use seedfast_campaign::__private::{
+use seedfast_campaign::user_error::UserError;
+use seedfast_campaign::{
     Census, NumberedSchedules, RepeatedExploration, RequestSupport, RequestSurvey, Trial,
     install_request_support,
 };
-use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{RequestDeviation, SuiteTest};
 use seedfast_sim::draw::Branch;
-use seedfast_sim::{Outcome, Scenario, World};
+use seedfast_sim::{Outcome, RequestDeviation, Scenario, SuiteTest, World};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -15,13 +15,12 @@ mod workloads;
 use crate::cluster::run::nodes_of::OuterScenario;
 use crate::kernel::{ProgramRole, ReadySign};
 use crate::platform::{FileContents, ProgramMain};
-use seedfast_harness::__private::FaultSpec;
+use seedfast_harness::FaultSpec;
 use seedfast_harness::judges::{Judged, Judges};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::warnings::WarningPolicy;
 use seedfast_harness::workloads::ReadyWorkload;
-use seedfast_sim::KnownFailures;
-use seedfast_sim::{Scenario, Seen, Violation};
+use seedfast_sim::{KnownFailures, Scenario, Seen, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::process::Termination;
@@ -153,7 +152,7 @@ pub(crate) fn strings(texts: impl IntoIterator<Item = impl Into<String>>) -> Vec
 impl Cluster {
     /// Creates a cluster without programs, under [`FaultFamily::DEFAULT`].
     pub fn new() -> Self {
-        seedfast_requests::__private::install();
+        seedfast_requests::install();
         Cluster {
             name: "cluster",
             programs: Vec::new(),

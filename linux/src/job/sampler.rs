@@ -3,8 +3,7 @@
 use super::messages::JobRequest;
 use super::scenario::JobScenario;
 use crate::platform::sys_status::JobStatus;
-use seedfast_campaign::__private::{ProgressPhase, ProgressPosition, RunMonitor};
-use seedfast_campaign::executor;
+use seedfast_campaign::{ProgressPhase, ProgressPosition, RunMonitor, executor};
 use std::time::{Duration, Instant};
 
 /// A longer gap between samples means that the process was suspended.

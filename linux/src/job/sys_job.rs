@@ -10,7 +10,7 @@ use crate::platform::executable::sys_reaper::SHUTDOWN;
 use crate::platform::function::sys_thread::raw_call;
 use crate::platform::results::ResultTable;
 use crate::platform::sys_status::{StatusPage, abandon_after_panic};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::process::ExitStatusExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -59,7 +59,7 @@ impl JobProcess {
         let results = ResultTable::for_jobs()?;
         let status = StatusPage::new()?;
         status.set_spin_limit(spin_limit);
-        let _no_status = seedfast_campaign::__private::pause_status();
+        let _no_status = seedfast_campaign::pause_status();
         let _not_exiting = EXIT.read();
         // SAFETY: the child has only this thread. It uses the allocator, which is prepared for a fork, but no other
         // lock that a thread of the parent holds for longer than its start-up. It never returns to the caller.
@@ -123,7 +123,7 @@ extern "C" fn end_all() {
         mem::forget(EXIT.write());
         running().iter().for_each(|id| _ = end(*id));
         #[cfg(feature = "cluster-file")]
-        seedfast_containers::__private::remove_scratch_at_exit();
+        seedfast_containers::remove_scratch_at_exit();
     }
 }
 

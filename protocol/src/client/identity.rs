@@ -9,8 +9,8 @@ use crate::stack::book::ClusterBook;
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::members::member_at;
 use seedfast_boundary::{ClusterId, Instant, NodeId};
-use seedfast_runtime::__private::cluster::{Cluster, ClusterMember};
-use seedfast_runtime::__private::identity::latest_generation;
+use seedfast_runtime::cluster::{Cluster, ClusterMember};
+use seedfast_runtime::identity::latest_generation;
 
 #[derive(Clone)]
 pub(super) enum ExpectedCluster {

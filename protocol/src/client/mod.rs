@@ -46,10 +46,9 @@ use plain as access;
 use routes::ClientRoutes;
 use seedfast_boundary::{Duration, NodeId, PeerSet};
 #[cfg(feature = "serve")]
-use seedfast_node::__private::access;
-use seedfast_runtime::__private::cluster::Cluster;
-use seedfast_typed::__private::TypeShapes;
-use seedfast_typed::TypedService;
+use seedfast_node::access;
+use seedfast_runtime::cluster::Cluster;
+use seedfast_typed::{TypeShapes, TypedService};
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

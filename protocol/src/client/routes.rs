@@ -8,8 +8,8 @@ use crate::stack::book::ClusterBook;
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::members::member_at;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_runtime::__private::cluster::Cluster;
-use seedfast_runtime::__private::identity::{ClusterLineage, FollowedLineage, LineageAdmission};
+use seedfast_runtime::cluster::Cluster;
+use seedfast_runtime::identity::{ClusterLineage, FollowedLineage, LineageAdmission};
 use std::collections::BTreeMap;
 
 pub(super) struct ClientRoutes<T: ClientRuntime> {

@@ -5,8 +5,8 @@ use super::connection::{ConnectFailure, NodeDialer, describe};
 use super::socket::ClientRuntime;
 use crate::stack::STATUS;
 use crate::stack::introduction::NodeIntroduction;
-use seedfast_node::__private::access::Access;
-use seedfast_runtime::__private::cluster::ClusterMember;
+use seedfast_node::access::Access;
+use seedfast_runtime::cluster::ClusterMember;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 

@@ -5,9 +5,8 @@
 
 use super::format::{ADAPTIVE_INTERVAL, LENGTH_PREFIX, PIECE, step_length};
 use super::{LogError, LogLimits};
-use seedfast_boundary::__private::{HostNote, note};
 use seedfast_boundary::codec::Write;
-use seedfast_boundary::{Buffer, Outbox};
+use seedfast_boundary::{Buffer, HostNote, Outbox, note};
 use seedfast_runtime::journal::frame::HEADER;
 use seedfast_runtime::journal::{Journal, Layout, record_of};
 use std::collections::VecDeque;

@@ -2,8 +2,7 @@
 
 use super::{LogPhase, TypedLog};
 use seedfast_boundary::{NodeId, Outbox};
-use seedfast_typed::__private::PreparedOutput;
-use seedfast_typed::{Context, ReplyTo, TypedProcess, TypedService};
+use seedfast_typed::{Context, PreparedOutput, ReplyTo, TypedProcess, TypedService};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;

@@ -4,9 +4,8 @@ use super::backlog::{LogBacklog, WriteContent};
 use super::error::DEVICE_FAILED;
 use super::format::{CheckpointForm, PIECE, upgraded};
 use super::operations::{CompletedOperation, JournalOperations};
-use seedfast_boundary::__private::IDLE_MARK;
-use seedfast_boundary::{Buffer, Completion, Outbox};
-use seedfast_runtime::__private::durable_position;
+use seedfast_boundary::{Buffer, Completion, IDLE_MARK, Outbox};
+use seedfast_runtime::durable_position;
 use seedfast_runtime::journal::{Checkpoint, Journal, JournalEvent, NotNow, RecordKind, Snapshot};
 use std::fmt::Debug;
 

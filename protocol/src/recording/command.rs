@@ -6,7 +6,7 @@ use seedfast_campaign::duration;
 use seedfast_campaign::options::Until;
 use seedfast_campaign::text::Console;
 use seedfast_campaign::user_error::UserError;
-use seedfast_replay::__private::{DiagramRequest, RecordingFormat, Selection, find, replay_all, show};
+use seedfast_replay::{DiagramRequest, RecordingFormat, Selection, find, replay_all, show};
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};

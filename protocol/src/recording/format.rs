@@ -3,10 +3,10 @@
 use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition, Refounding, take_task_panic};
 use crate::simulation::host::lines::with_lines;
 use seedfast_campaign::panics::quietly;
-use seedfast_replay::__private::{RecordingFormat, RecordingOrigin, ReplaySubject};
-use seedfast_runtime::recording::__private::ProtocolHeader;
+use seedfast_replay::{RecordingFormat, RecordingOrigin, ReplaySubject};
+use seedfast_runtime::recording::ProtocolHeader;
 #[cfg(feature = "serve")]
-use {seedfast_replay::__private::CrashInterceptor, seedfast_runtime_real::__private::CrashDelay};
+use {seedfast_replay::CrashInterceptor, seedfast_runtime_real::CrashDelay};
 
 impl RecordingFormat for ProtocolDefinition {
     fn subject(&self, header: &[u8]) -> Result<ReplaySubject, String> {

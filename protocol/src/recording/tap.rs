@@ -2,8 +2,8 @@
 
 use crate::definition::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{ClusterId, Input, Now, OperationId, Output, Step};
-use seedfast_node::__private::record::{Tape, WatchedRecorder};
-use seedfast_runtime::recording::__private::ProtocolHeader;
+use seedfast_node::record::{Tape, WatchedRecorder};
+use seedfast_runtime::recording::ProtocolHeader;
 use seedfast_runtime::runtime::drive::{DriveEnd, Tap};
 
 /// Records one run of a node, if its options ask for that.

@@ -5,9 +5,9 @@ use super::{members, notation};
 use crate::client::{CallError, Client};
 use crate::definition::ProtocolDefinition;
 use seedfast_boundary::NodeId;
-use seedfast_node::__private::cluster::Cluster;
-use seedfast_node::__private::exit_error::ExitError;
-use seedfast_node::__private::shell::print_line;
+use seedfast_node::cluster::Cluster;
+use seedfast_node::exit_error::ExitError;
+use seedfast_node::shell::print_line;
 use seedfast_typed::TypedService;
 use std::io::{self, Write};
 

@@ -6,7 +6,7 @@ use super::{check_name, data};
 use crate::Protocol;
 use clap::{Args, Command};
 use seedfast_boundary::NodeId;
-use seedfast_node::__private::log::LogFormat;
+use seedfast_node::log::LogFormat;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 

@@ -3,7 +3,7 @@
 use seedfast_boundary::{
     Completion, Durability, Duration, Failure, Input, Instant, OperationId, Output, Step,
 };
-use seedfast_node::__private::size;
+use seedfast_node::size;
 use seedfast_typed::MetricSet;
 
 /// The longest burst is that of the current period of this length and of the one before, so every scrape sees it.

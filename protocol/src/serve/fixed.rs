@@ -5,8 +5,8 @@
 
 use super::data::replace_file;
 use crate::definition::ProtocolDefinition;
-use seedfast_node::__private::exit_error::ExitError;
-use seedfast_node::__private::identity::{IdentityFormat, UnusableIdentity, with_checksum};
+use seedfast_node::exit_error::ExitError;
+use seedfast_node::identity::{IdentityFormat, UnusableIdentity, with_checksum};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fmt, fs, io};

@@ -6,10 +6,10 @@
 use super::data::NodeIdentity;
 use super::incarnation;
 use seedfast_boundary::PeerSet;
-use seedfast_node::__private::exit_error::ExitError;
-use seedfast_node::__private::history::{self, RecordFile};
-use seedfast_node::__private::identity::{IdentityFormat, UnusableIdentity, field};
-use seedfast_runtime::__private::identity::{ClusterLineage, IdentityRecord};
+use seedfast_node::exit_error::ExitError;
+use seedfast_node::history::{self, RecordFile};
+use seedfast_node::identity::{IdentityFormat, UnusableIdentity, field};
+use seedfast_runtime::identity::{ClusterLineage, IdentityRecord};
 use std::path::Path;
 use std::{fs, io};
 

@@ -8,11 +8,11 @@ use crate::definition::ProtocolDefinition;
 use crate::stack::members;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_node::__private::cluster::{Cluster, HostPort};
-use seedfast_node::__private::exit_error::ExitError;
-use seedfast_node::__private::local::{LocalCluster, LocalLayout};
-use seedfast_node::__private::shell::quoted;
-use seedfast_node::__private::{identity, listeners, size};
+use seedfast_node::cluster::{Cluster, HostPort};
+use seedfast_node::exit_error::ExitError;
+use seedfast_node::local::{LocalCluster, LocalLayout};
+use seedfast_node::shell::quoted;
+use seedfast_node::{identity, listeners, size};
 use std::path::Path;
 use tracing::warn;
 

@@ -3,8 +3,8 @@
 use crate::definition::ProtocolDefinition;
 use crate::stack::members::{DEFAULT_PORT, address_of, loopback, member_at};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_node::__private::cluster::{self, Cluster, HostPort};
-use seedfast_node::__private::exit_error::ExitError;
+use seedfast_node::cluster::{self, Cluster, HostPort};
+use seedfast_node::exit_error::ExitError;
 use std::net::IpAddr;
 
 /// The name of clusters on loopback. With a name, a cluster stays the same if the next run has other ports.

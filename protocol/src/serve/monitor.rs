@@ -3,13 +3,13 @@
 use super::figures::TurnFigures;
 use super::health::ServerHealth;
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
-use seedfast_node::__private::listeners::LoggedRefusals;
-use seedfast_node::__private::security::SecureRuntime;
-use seedfast_runtime::__private::{MonitoringRoutes, queue_overflows, supersedes};
+use seedfast_node::listeners::LoggedRefusals;
+use seedfast_node::security::SecureRuntime;
 use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::runtime::clients::Clients;
 use seedfast_runtime::runtime::drive::Stop;
 use seedfast_runtime::transport::{MeshView, Refused};
+use seedfast_runtime::{MonitoringRoutes, queue_overflows, supersedes};
 use std::rc::Rc;
 use tracing::{info, warn};
 

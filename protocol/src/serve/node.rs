@@ -11,21 +11,20 @@ use super::{founding, incarnation, monitor, panics, shapes};
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::recording::RecordingTap;
 use crate::stack::{self, ClientFrontEnd, greeting};
-use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{Duration, NodeId, ObservationKind, Range, Start};
-use seedfast_node::__private::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
-use seedfast_node::__private::backend::log_backend;
-use seedfast_node::__private::exit_error::ExitError;
-use seedfast_node::__private::security::{
+use seedfast_boundary::{Duration, NodeId, ObservationKind, Range, Start, one_line};
+use seedfast_node::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
+use seedfast_node::backend::log_backend;
+use seedfast_node::exit_error::ExitError;
+use seedfast_node::security::{
     ClientRights, ObservationSink, SecureListener, SecureRuntime, authenticate_native,
 };
-use seedfast_node::__private::{directory, history, record};
-use seedfast_runtime::__private::identity::IdentityGuard;
-use seedfast_runtime::__private::{supersedes, until_stopped};
+use seedfast_node::{directory, history, record};
+use seedfast_runtime::identity::IdentityGuard;
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Listener, Runtime, Stream, Task};
 use seedfast_runtime::transport::Refused;
+use seedfast_runtime::{supersedes, until_stopped};
 
 use std::path::PathBuf;
 use std::rc::Rc;

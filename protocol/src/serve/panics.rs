@@ -1,7 +1,7 @@
 //! Turns the panic of a node into one line.
 
 use crate::definition::take_task_panic;
-use seedfast_boundary::__private::{breaks_line, one_line};
+use seedfast_boundary::{breaks_line, one_line};
 use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::io::{self, Write};

@@ -2,8 +2,7 @@
 
 use super::host::LibraryHost;
 use super::nodes::BorrowedProcess;
-use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{NodeId, Now, PeerSet};
+use seedfast_boundary::{NodeId, Now, PeerSet, one_line};
 use seedfast_typed::TypedProcess;
 use std::any::Any;
 use std::cell::{Cell, Ref};

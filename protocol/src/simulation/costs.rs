@@ -3,11 +3,11 @@
 use super::phases::RunPhases;
 use super::slow_settings::TimeDependence;
 use super::{SimulationSpec, nanos};
-use seedfast_harness::__private::time_stretch;
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::__private::{FailureRecord, MeasuredCosts, NodeTraffic, StormThreshold, add_costs};
+use seedfast_harness::time_stretch;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{Nanos, Plan};
+use seedfast_sim::{
+    FailureRecord, MeasuredCosts, Nanos, NodeTraffic, Plan, PlanKey, StormThreshold, add_costs,
+};
 use std::time::Duration;
 
 const LATENCY: &str = "latency";

@@ -4,7 +4,7 @@ use super::nodes::TYPED_EVENT;
 use super::steps::SpecificationSet;
 use seedfast_boundary::{Buffer, Incarnation, Instant, NodeId, ObservationKind};
 use seedfast_sim::Seen;
-use seedfast_typed::__private::STEP;
+use seedfast_typed::STEP;
 use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
 

@@ -5,11 +5,11 @@ use super::focus;
 use super::messaging::change_link_timeout;
 use super::scene::ProtocolScene;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
-use seedfast_sim::__private::{
-    FailureRecord, FaultCategory, FaultDescription, FaultExecutor, OperatorVerb, SceneStrike,
-};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Scene, Violation};
+use seedfast_sim::{
+    FailureRecord, Fault, FaultCategory, FaultDescription, FaultExecutor, OperatorVerb, Scene, SceneStrike,
+    Violation,
+};
 
 impl ProtocolScene {
     /// Whether a fault keeps within what the protocol has stated. It then counts towards the limits.

@@ -6,10 +6,9 @@ use crate::definition::ProtocolDefinition;
 use seedfast_boundary::Duration;
 use seedfast_campaign::panics::quietly;
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::Plan;
 use seedfast_sim::trace::{Event, EventKind, TurnCause};
-use seedfast_typed::__private::{LINK_TIMEOUT, LINK_TIMER};
+use seedfast_sim::{Plan, PlanKey};
+use seedfast_typed::{LINK_TIMEOUT, LINK_TIMER};
 
 /// The timeouts of links during the faults, in milliseconds; 0 is the real one, which few outages would outlast. The
 /// shortest ends before a message is resent, so that each loss breaks its link.

@@ -6,13 +6,12 @@
 
 use super::planner::ProtocolPlanner;
 use seedfast_boundary::Instant;
-use seedfast_campaign::__private::within_watchdog;
-use seedfast_harness::__private::TimerProfile;
+use seedfast_campaign::within_watchdog;
+use seedfast_harness::TimerProfile;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{MILLI, SECOND, environment};
-use seedfast_sim::__private::run_plan;
 use seedfast_sim::trace::{TraceReader, TraceSink};
-use seedfast_sim::{Fault, Nanos, Network, RunRequest, Scenario, Target, Timed, Turns, World};
+use seedfast_sim::{Fault, Nanos, Network, RunRequest, Scenario, Target, Timed, Turns, World, run_plan};
 use std::ops::ControlFlow;
 use std::sync::OnceLock;
 

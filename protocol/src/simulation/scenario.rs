@@ -15,13 +15,15 @@ use super::planner::ProtocolPlanner;
 use super::scene::{ProtocolScene, extension};
 use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{Geometry, Media, NodeId, PeerSet};
-use seedfast_campaign::__private::TimeScale;
-use seedfast_harness::__private::{FaultBudget, ProcessSpec, ProtocolSearch, add_clients};
+use seedfast_campaign::TimeScale;
 use seedfast_harness::sampler::{Draws, environment};
+use seedfast_harness::{FaultBudget, ProcessSpec, ProtocolSearch, add_clients};
 use seedfast_runtime::transport;
-use seedfast_sim::__private::{HostedRunOptions, PlanKey, PlanNumbers};
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::{CLUSTER, ClientId, Formatted, KnownFailures, Plan, Probe, Scenario, Scene, Turns};
+use seedfast_sim::{
+    CLUSTER, ClientId, Formatted, HostedRunOptions, KnownFailures, Plan, PlanKey, PlanNumbers, Probe,
+    Scenario, Scene, Turns,
+};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 

@@ -18,17 +18,15 @@ use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{
     Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
 };
-use seedfast_campaign::__private::TimeScale;
-use seedfast_harness::__private::{FaultBudget, ProcessObserver};
-use seedfast_sim::__private::{
-    DeviceCopier, FailureRecord, NodeTraffic, OperatorWork, ProcessHost, StormThreshold,
-};
+use seedfast_campaign::TimeScale;
+use seedfast_harness::{FaultBudget, ProcessObserver};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Damage, Fault, Formatted, Nanos, Progress, Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, Damage, DeviceCopier, FailureRecord, Fault, Formatted, Nanos,
+    NodeTraffic, OperatorWork, ProcessHost, Progress, Scene, Seen, StormThreshold, Violation,
 };
-use seedfast_typed::__private::{LINK_TIMEOUT, STEP};
+use seedfast_typed::{LINK_TIMEOUT, STEP};
 use std::cell::RefCell;
 use std::rc::Rc;
 

@@ -3,9 +3,8 @@
 use super::planner::ProtocolPlanner;
 use seedfast_harness::sampler::Draws;
 use seedfast_runtime::transport::Limits;
-use seedfast_sim::__private::{FailureRecord, MeasuredSize, PlanKey, SizedItem, add_size};
-use seedfast_sim::Plan;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureRecord, MeasuredSize, Plan, PlanKey, SizedItem, add_size};
 
 /// The share of the seeds with each small limit, for a protocol that has declared it.
 const SMALL_PERCENT: u64 = 25;

@@ -13,12 +13,11 @@
 
 use super::nanos;
 use super::planner::ProtocolPlanner;
-use seedfast_campaign::__private::add_note;
+use seedfast_campaign::add_note;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{FailureIdentity, FailureRecord, run_plan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Nanos, Plan, RunRequest, World};
+use seedfast_sim::{FailureIdentity, FailureRecord, Nanos, Plan, RunRequest, World, run_plan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;

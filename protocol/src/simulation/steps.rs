@@ -2,10 +2,10 @@
 
 use crate::specification::{BrokenRule, RuleChecker, RuleTally, Specification, StepOrigin};
 use seedfast_boundary::{NodeId, Output};
-use seedfast_campaign::__private::add_note;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_campaign::add_note;
+use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_typed::__private::{STEP, decode_step, split_step, step_type_name};
+use seedfast_typed::{STEP, decode_step, split_step, step_type_name};
 use std::collections::BTreeSet;
 
 const UNDECODABLE: &str = "use the type of the specification with the same parameters, and without serde's `skip`, `tag` or `flatten`";

@@ -3,10 +3,8 @@
 use super::scene::ProtocolScene;
 use super::slow_settings::{SlowSettings, TimeDependence};
 use super::{costs, workload};
-use seedfast_boundary::__private::one_line;
-use seedfast_boundary::Instant;
-use seedfast_sim::__private::{FailureClass, FailureRecord};
-use seedfast_sim::{Seen, Violation};
+use seedfast_boundary::{Instant, one_line};
+use seedfast_sim::{FailureClass, FailureRecord, Seen, Violation};
 
 impl ProtocolScene {
     /// Returns what has failed within a turn.

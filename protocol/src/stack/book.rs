@@ -11,8 +11,8 @@
 //! ```
 
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_runtime::__private::identity::{parse_journal, parse_node, write_journal};
-use seedfast_runtime::__private::supersedes;
+use seedfast_runtime::identity::{parse_journal, parse_node, write_journal};
+use seedfast_runtime::supersedes;
 use seedfast_runtime::transport::JournalId;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -2,11 +2,11 @@
 
 use super::{FORBIDDEN_REQUEST, INTRODUCE, STATUS, SUBSCRIBE};
 use seedfast_boundary::{Duration, GroupId};
-use seedfast_runtime::__private::frame::FramedRequest;
-use seedfast_runtime::__private::{Connections, HostResponder, RequestRoute, protocol_clients, serve_client};
+use seedfast_runtime::frame::FramedRequest;
 use seedfast_runtime::runtime::clients::{Clients, Limits};
 use seedfast_runtime::runtime::{Runtime, Stream};
-use seedfast_typed::__private::MALFORMED_REQUEST;
+use seedfast_runtime::{Connections, HostResponder, RequestRoute, protocol_clients, serve_client};
+use seedfast_typed::MALFORMED_REQUEST;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 

@@ -6,9 +6,9 @@
 use super::book::ClusterBook;
 use super::members::{address_of, member_at};
 use seedfast_boundary::{ClusterId, PeerSet};
-use seedfast_runtime::__private::cluster::{Cluster, ClusterMember};
-use seedfast_runtime::__private::identity::{ClusterLineage, LineageRelation, line, parse_node};
-use seedfast_typed::__private::TypeShapes;
+use seedfast_runtime::cluster::{Cluster, ClusterMember};
+use seedfast_runtime::identity::{ClusterLineage, LineageRelation, line, parse_node};
+use seedfast_typed::TypeShapes;
 use std::fmt;
 
 const TITLE: &str = "seedfast node, format 1\n";

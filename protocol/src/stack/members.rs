@@ -1,7 +1,7 @@
 //! The addresses of nodes as text, and the cluster on loopback to which commands and clients default.
 
 use seedfast_boundary::NodeId;
-use seedfast_runtime::__private::cluster::{self, Cluster, ClusterMember};
+use seedfast_runtime::cluster::{self, Cluster, ClusterMember};
 
 /// The port at which node 0 of the default cluster listens for peers.
 pub(crate) const DEFAULT_PORT: u16 = 7300;

@@ -15,11 +15,11 @@ pub(crate) use roster::NodeRoster;
 pub(crate) use screen::{NodeScreen, ScreenedNode};
 
 use seedfast_boundary::{Duration, PeerSet, QueueRelease};
-use seedfast_runtime::__private::frame::{LONGEST_ANSWER, LONGEST_REQUEST};
-use seedfast_runtime::__private::report_queues;
+use seedfast_runtime::frame::{LONGEST_ANSWER, LONGEST_REQUEST};
+use seedfast_runtime::report_queues;
 use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::transport::{Limits, Mesh};
-use seedfast_typed::__private::{MAX_REQUEST, MAX_RESPONSE};
+use seedfast_typed::{MAX_REQUEST, MAX_RESPONSE};
 
 // Nodes read these limits from `seedfast-typed`, which does not depend on the runtime that enforces them.
 const _: () = {

@@ -1,7 +1,6 @@
 //! Decides whether a node is ready. `/readyz`, `status` and the final check of a seed all call [`HostedCondition::check`].
 
-use seedfast_boundary::__private::HostNote;
-use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_boundary::{HostNote, NodeId, PeerSet};
 
 pub(crate) const READING_LOG: &str = "the log is being read";
 

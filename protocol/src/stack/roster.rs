@@ -6,9 +6,9 @@
 
 use super::book::{AddressEntry, ClusterBook};
 use seedfast_boundary::{Duration, NodeId, PeerSet};
-use seedfast_runtime::__private::{MeshControl, PeerDirectory};
 use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::transport::{JournalId, Limits, Mesh};
+use seedfast_runtime::{MeshControl, PeerDirectory};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 

@@ -25,15 +25,15 @@ use super::NodeRoster;
 use super::book::ClusterBook;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, NodeId, PeerSet};
-use seedfast_runtime::__private::identity::{
+use seedfast_runtime::identity::{
     GuardedNode, IdentityClaim, IdentityGuard, IdentityRecord, LineageRelation, RecordStore, line,
-};
-use seedfast_runtime::__private::{
-    MeshControl, PeerScreen, PeerVerdict, PositionSink, ScreenedPeer, screen_peers, supersedes,
 };
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::runtime::Runtime;
 use seedfast_runtime::transport::{JournalId, Mesh};
+use seedfast_runtime::{
+    MeshControl, PeerScreen, PeerVerdict, PositionSink, ScreenedPeer, screen_peers, supersedes,
+};
 use std::rc::Rc;
 
 const TITLE: &str = "seedfast claim, format 1\n";

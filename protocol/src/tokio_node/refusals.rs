@@ -3,7 +3,7 @@
 //! The runtime has no driver for I/O and refuses threads, so Tokio panics. The panic of a task is caught, and its library
 //! may never look at the result, so a panic hook observes it.
 
-use seedfast_boundary::__private::one_line;
+use seedfast_boundary::one_line;
 use std::cell::{Cell, RefCell};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::Once;
@@ -41,7 +41,7 @@ pub(super) fn install_hook() {
     HOOK.call_once(|| {
         // The simulator's hook does not pass on the panics of nodes, so it has to be the earlier one.
         #[cfg(feature = "sim")]
-        seedfast_sim::__private::CarriedPanic::of(&mut || {});
+        seedfast_sim::CarriedPanic::of(&mut || {});
         let previous = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             observe_panic(info);

@@ -6,13 +6,12 @@ use super::outputs::{put_note, put_op, put_output};
 use super::{FactWriter, MAGIC, VERSION, call, receive, reply, take_clocks, take_text, take_turn};
 use crate::definition::{InspectableProcess, ProtocolDefinition};
 use crate::{NodeConfig, NodeOrigin};
-use seedfast_boundary::__private::{HostNote, described_writes, with_notes};
 use seedfast_boundary::codec::{Malformed, Reader, Write};
 use seedfast_boundary::{
-    Buffer, ClusterId, Duration, Geometry, Input, Instant, Media, NodeId, Now, Outbox, Output, PeerSet,
-    Process,
+    Buffer, ClusterId, Duration, Geometry, HostNote, Input, Instant, Media, NodeId, Now, Outbox, Output,
+    PeerSet, Process, described_writes, with_notes,
 };
-use seedfast_typed::__private::Messaging;
+use seedfast_typed::Messaging;
 use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;

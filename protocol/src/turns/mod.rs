@@ -17,7 +17,7 @@ pub(crate) mod outputs;
 
 use seedfast_boundary::codec::{Malformed, Reader, Write};
 use seedfast_boundary::{Buffer, Input, Instant, Now, WallTime};
-use seedfast_runtime::recording::__private::take_input;
+use seedfast_runtime::recording::take_input;
 use std::io::{self, Read};
 
 pub(crate) const COMMAND: &str = "turns";

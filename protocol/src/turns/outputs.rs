@@ -3,11 +3,10 @@
 //! The tags of outputs are those of a recording, which only hashes them.
 
 use super::take_text;
-use seedfast_boundary::__private::HostNote;
 use seedfast_boundary::codec::{Malformed, Reader, Write};
 use seedfast_boundary::{
-    Buffer, ConnectionId, DeviceId, Durability, GroupId, Incarnation, Instant, Kind, NodeId, ObservationKind,
-    OperationId, Output, PeerSet, Range, Step, TimerId,
+    Buffer, ConnectionId, DeviceId, Durability, GroupId, HostNote, Incarnation, Instant, Kind, NodeId,
+    ObservationKind, OperationId, Output, PeerSet, Range, Step, TimerId,
 };
 
 const SEND: u8 = 0x20;

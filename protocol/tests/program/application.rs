@@ -1,7 +1,7 @@
 //! An application that embeds a node, and checks that its process is the same afterwards.
 
 use crate::beacon::{Beacon, Order, beacon};
-use seedfast_node::__private::launcher::{PATIENCE, POLL_INTERVAL, poll};
+use seedfast_node::launcher::{PATIENCE, POLL_INTERVAL, poll};
 use seedfast_protocol::{Client, NodeError, ServeOptions};
 use std::process::ExitCode;
 use std::{env, fs, panic, thread};

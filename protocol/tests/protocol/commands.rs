@@ -1,7 +1,7 @@
 //! `local`, `format`, `serve` and `call`, as an operator uses them.
 
 use crate::processes::{Request, Response, Site, wait_for};
-use seedfast_node::__private::launcher::signal;
+use seedfast_node::launcher::signal;
 use std::fs;
 use std::process::Command;
 

@@ -2,10 +2,10 @@
 
 use crate::processes::{Request, Response, Site, Tally, wait_for};
 use seedfast_boundary::{BufferMut, ClusterId, GroupId, Kind, NodeId, SessionId};
-use seedfast_node::__private::identity::field;
-use seedfast_node::__private::launcher::PATIENCE;
+use seedfast_node::identity::field;
+use seedfast_node::launcher::PATIENCE;
 use seedfast_protocol::{CallError, Client};
-use seedfast_runtime::__private::frame::{put_request, take_answer};
+use seedfast_runtime::frame::{put_request, take_answer};
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::transport::{Hello, JournalId, Journals, Seal};
 use seedfast_typed::{decode, encode};

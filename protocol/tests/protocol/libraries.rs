@@ -1,7 +1,7 @@
 //! Ordered links, nodes without clients, and the randomness of libraries on real processes.
 
 use crate::processes::Site;
-use seedfast_node::__private::launcher::signal;
+use seedfast_node::launcher::signal;
 
 #[test]
 fn ordered_links_carry_more_than_the_queue_and_report_a_restart() {

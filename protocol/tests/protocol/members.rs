@@ -8,9 +8,9 @@ use crate::connections::send;
 use crate::processes::{Running, Site, wait_for};
 use club::{Club, Request, Response};
 use seedfast_boundary::{NodeId, PeerSet, SessionId};
-use seedfast_node::__private::launcher::{PATIENCE, signal};
+use seedfast_node::launcher::{PATIENCE, signal};
 use seedfast_protocol::{CallError, Client};
-use seedfast_runtime::__private::frame::put_request;
+use seedfast_runtime::frame::put_request;
 use std::fs;
 use std::io::Read;
 

@@ -3,7 +3,7 @@
 
 use crate::beacon::{Beacon, Order};
 use crate::processes::{Request, Running, Site, wait_for};
-use seedfast_node::__private::launcher::{PATIENCE, signal};
+use seedfast_node::launcher::{PATIENCE, signal};
 use seedfast_protocol::Client;
 use seedfast_protocol::prelude::*;
 use serde_json::{Value, json};

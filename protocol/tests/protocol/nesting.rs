@@ -6,7 +6,7 @@ mod chain;
 use crate::processes::Site;
 use chain::{Chain, ChainRequest, Chained, chained};
 use seedfast_boundary::BufferMut;
-use seedfast_node::__private::launcher::{PATIENCE, signal};
+use seedfast_node::launcher::{PATIENCE, signal};
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{Client, FormatOptions, ServeOptions};
 use seedfast_typed::{decode, encode};

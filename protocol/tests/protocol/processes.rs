@@ -5,7 +5,7 @@ mod tally;
 
 pub(crate) use tally::{Request, Response, Tally};
 
-use seedfast_node::__private::launcher::{ChildProcess, PATIENCE, POLL_INTERVAL, PortPool, poll};
+use seedfast_node::launcher::{ChildProcess, PATIENCE, POLL_INTERVAL, PortPool, poll};
 use seedfast_protocol::Client;
 use std::fs::{self, File};
 use std::net::TcpListener;

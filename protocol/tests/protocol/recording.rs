@@ -7,9 +7,10 @@ use seedfast_boundary::{
     ClusterId, Geometry, GroupId, Incarnation, Input, Instant, Kind, NodeId, Now, Outbox, PeerSet, Process,
     Start, TimerId, WallTime,
 };
-use seedfast_node::__private::launcher::PATIENCE;
-use seedfast_runtime::recording::__private::{ProtocolHeader, TurnReader, TurnRecorder};
-use seedfast_runtime::recording::{MAGIC, RecordingEnd, RecordingEntry, Sink, seal};
+use seedfast_node::launcher::PATIENCE;
+use seedfast_runtime::recording::{
+    MAGIC, ProtocolHeader, RecordingEnd, RecordingEntry, Sink, TurnReader, TurnRecorder, seal,
+};
 use seedfast_runtime::runtime::drive::Tap;
 use seedfast_typed::{Typed, encode};
 use serde_json::Value;

@@ -4,7 +4,7 @@ use crate::members::{ClubSite, club, number, set_members};
 use crate::monitoring::{METRICS, metric, when_ready};
 use crate::processes::{Request, Response, Site, wait_for};
 use seedfast_boundary::NodeId;
-use seedfast_node::__private::launcher::{PATIENCE, POLL_INTERVAL};
+use seedfast_node::launcher::{PATIENCE, POLL_INTERVAL};
 use seedfast_protocol::CallError;
 use tokio::runtime::Builder;
 

@@ -5,7 +5,7 @@ mod adder;
 
 use crate::processes::Site;
 use adder::{TokioAdder, adder};
-use seedfast_node::__private::launcher::PATIENCE;
+use seedfast_node::launcher::PATIENCE;
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{Client, FormatOptions, NodeError, ServeOptions, TokioNode};
 

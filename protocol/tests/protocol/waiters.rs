@@ -2,7 +2,7 @@
 
 use seedfast_boundary::process::Room;
 use seedfast_boundary::{Buffer, ConnectionId, Duration, GroupId, Input, Instant, SessionId};
-use seedfast_runtime::__private::protocol_clients;
+use seedfast_runtime::protocol_clients;
 use seedfast_runtime::runtime::clients::{Clients, Connection, Limits};
 use std::collections::VecDeque;
 use std::task::{Context, Waker};

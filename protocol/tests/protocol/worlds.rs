@@ -4,7 +4,7 @@
 mod surveyor;
 
 use crate::processes::{Site, wait_for};
-use seedfast_node::__private::launcher::{PATIENCE, signal};
+use seedfast_node::launcher::{PATIENCE, signal};
 use seedfast_protocol::Client;
 use seedfast_protocol::prelude::*;
 use seedfast_sim::World;

@@ -4,8 +4,7 @@ use crate::commands::command;
 use crate::gossip::{Gossip, Quirk, gossip};
 use crate::{run, seeds_with, violation_of, violations};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::{Fault, Impairment, Target, Timed};
+use seedfast_sim::{Fault, Impairment, PlanKey, Target, Timed};
 use std::collections::BTreeSet;
 
 fn correct() -> Protocol<Gossip> {

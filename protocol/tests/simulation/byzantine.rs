@@ -7,9 +7,8 @@ use crate::directed::failures::{fails, replays};
 use crate::run;
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{BrokenRule, Liar, RuleChecker, Specification};
-use seedfast_sim::__private::{LieRule, LieVerb};
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Impairment, Target};
+use seedfast_sim::{Fault, Impairment, LieRule, LieVerb, Target};
 use serde::{Deserialize, Serialize};
 
 const PERIOD: Duration = Duration::from_millis(100);

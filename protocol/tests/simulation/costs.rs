@@ -5,9 +5,8 @@ use crate::primary::{Bug, primary, with_registers};
 use crate::run;
 use seedfast_boundary::Process;
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::{LatencyHistogram, MeasuredSize, SizedItem, add_size, costs_of};
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{Network, Plan, Scene};
+use seedfast_sim::{LatencyHistogram, MeasuredSize, Network, Plan, Scene, SizedItem, add_size, costs_of};
 use seedfast_typed::Typed;
 use serde_json::{Value, json};
 

@@ -5,9 +5,8 @@ use crate::primary::{Bug, with_registers};
 use seedfast_harness::sampler::generic::{FaultFamily, FaultMix};
 use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::list_fired_strikes;
 use seedfast_sim::trace::TraceReader;
-use seedfast_sim::{Fault, Schedule};
+use seedfast_sim::{Fault, Schedule, list_fired_strikes};
 
 const SEEDS: usize = 12;
 

@@ -4,9 +4,8 @@ use crate::commands::command;
 use crate::{run, seeds_with};
 use seedfast_harness::sampler::MILLI;
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::{PlanKey, list_fired_strikes, run_plan};
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};
-use seedfast_sim::{Fault, Outcome, Plan, RunRequest, World};
+use seedfast_sim::{Fault, Outcome, Plan, PlanKey, RunRequest, World, list_fired_strikes, run_plan};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Serialize, Deserialize)]

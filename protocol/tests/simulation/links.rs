@@ -6,7 +6,7 @@ mod streamer;
 use crate::commands::command;
 use crate::{violation_of, violations};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::PlanKey;
+use seedfast_sim::PlanKey;
 use streamer::Streamer;
 
 /// Both ends of each link come to agree on all that it has carried, which they cannot if either misses a break.

@@ -4,9 +4,8 @@ use crate::committee::Committee;
 use crate::operator::{assert_holds, run_with_trace};
 use crate::{run, seeds_with, violation_of};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::PlanKey;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Impairment, Target, Timed};
+use seedfast_sim::{Fault, Impairment, PlanKey, Target, Timed};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -36,9 +36,8 @@ mod triggers;
 mod workloads;
 
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::PlanKey;
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{Outcome, Violation, World};
+use seedfast_sim::{Outcome, PlanKey, Violation, World};
 
 fn run(scenario: &dyn Scenario, seed: u64) -> Outcome {
     let plan = scenario.plan(seed);

@@ -10,11 +10,13 @@ use crate::gossip::{Quirk, gossip};
 use crate::regressions::is_isolated;
 use crate::{run, violation_of};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey, list_fired_strikes, run_plan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{Memory, TraceReader};
-use seedfast_sim::{Fault, Outcome, Plan, RunRequest, Timed, World};
+use seedfast_sim::{
+    Fault, OperatorStep, OperatorVerb, Outcome, Plan, PlanKey, RunRequest, Timed, World, list_fired_strikes,
+    run_plan,
+};
 
 fn operated(
     mode: CommitteeMode,

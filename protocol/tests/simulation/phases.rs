@@ -5,10 +5,9 @@ use crate::{run, seeds_with, violations};
 use seedfast_harness::rules::FaultRule;
 use seedfast_harness::sampler::{MILLI, SECOND};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::{PlanKey, fired_strikes};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Memory, TraceReader};
-use seedfast_sim::{Fault, Schedule, World};
+use seedfast_sim::{Fault, PlanKey, Schedule, World, fired_strikes};
 
 fn schedules(protocol: &Protocol<Gossip>) -> impl Iterator<Item = Schedule> {
     (0..500).map(|seed| protocol.plan(seed).schedule)

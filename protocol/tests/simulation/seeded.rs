@@ -33,9 +33,8 @@ fn a_mismatch_recommends_the_feature() {
 mod seeded_std {
     use super::*;
     use crate::{run, violations};
-    use seedfast_sim::__private::{with_described_writes, with_state_changes};
-    use seedfast_sim::World;
     use seedfast_sim::trace::NoTrace;
+    use seedfast_sim::{World, with_described_writes, with_state_changes};
     use std::collections::{BTreeMap, BTreeSet};
     use std::sync::{Arc, Mutex};
 

@@ -3,7 +3,7 @@
 use crate::commands::command;
 use crate::{run, seeds_with, violations};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::PlanKey;
+use seedfast_sim::PlanKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

@@ -5,7 +5,7 @@ use crate::{run, seeds_with, violation_of, violations};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{BrokenRule, NoClients, RuleChecker, Specification};
-use seedfast_sim::__private::PlanKey;
+use seedfast_sim::PlanKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

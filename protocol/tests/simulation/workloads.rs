@@ -4,7 +4,7 @@ use crate::primary::Request::{self, *};
 use crate::primary::{Bug, Database, Response, primary, returned, with_registers};
 use crate::{run, seeds_with, violation_of, violations};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::__private::PlanKey;
+use seedfast_sim::PlanKey;
 use seedfast_sim::evidence::Evidence;
 
 const SEEDS: u64 = 12;

@@ -9,7 +9,7 @@ use seedfast_campaign::duration::human;
 use seedfast_campaign::options::ReplayArgs;
 use seedfast_campaign::text::Console;
 use seedfast_campaign::user_error::UserError;
-use seedfast_replay::__private::{self as engine, RecordingFormat, Reporter, Selection, watched};
+use seedfast_replay::{self as engine, RecordingFormat, Reporter, Selection, watched};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -3,10 +3,9 @@
 use crate::fakes::{Ran, Scratch, seedfast_over};
 use seedfast::prelude::*;
 use seedfast_core::{Geometry, Instant, OperationId, SessionId};
-use seedfast_sim::__private::{FailureRecord, NamedOperation};
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Cut, Fault, Formatted, Loss, Network, Plan, Scene, Target, Timed,
-    Violation,
+    ClientId, ClientInput, ClientOutbox, Cut, FailureRecord, Fault, Formatted, Loss, NamedOperation, Network,
+    Plan, Scene, Target, Timed, Violation,
 };
 
 const MILLI: u64 = 1_000_000;

@@ -2,9 +2,11 @@
 
 use crate::fakes::{Ran, Scratch, all, seedfast_over};
 use seedfast::execute;
-use seedfast_sim::__private::{FailureRecord, SuiteTest, TestEnding, TestExecution};
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
-use seedfast_sim::{Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Scene, TraceSink, World};
+use seedfast_sim::{
+    FailureRecord, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Scene, SuiteTest, TestEnding,
+    TestExecution, TraceSink, World,
+};
 use std::sync::Mutex;
 
 /// A scenario of `fakes` that poses as a cluster of programs, and logs its runs.
@@ -156,7 +158,7 @@ impl PlanExecutor for EndlessControls {
 #[test]
 fn the_time_limit_cuts_control_runs_and_leaves_a_warning() {
     // A real suite is in a cluster, which does this.
-    seedfast_requests::__private::install();
+    seedfast_requests::install();
     let test = SuiteTest { suite: "tests".to_owned(), name: "pays".to_owned() };
     let scenario = &*Box::leak(Box::new(EndlessControls(test, Mutex::new(false))));
     let ran =

@@ -16,11 +16,11 @@ use crate::security::{
 };
 use crate::shutdown;
 use seedfast_boundary::{ClusterId, Duration};
-use seedfast_runtime::__private::{MonitoringRoutes, serve_monitoring};
 use seedfast_runtime::runtime::drive::Stop;
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Listener, Membership, Runtime, Task};
 use seedfast_runtime::transport::{Identification, Mesh};
+use seedfast_runtime::{MonitoringRoutes, serve_monitoring};
 use seedfast_runtime_real::{RealRuntime, RealTask, keep_freed_memory, open_more_files};
 use std::cell::Cell;
 use std::path::Path;
@@ -33,6 +33,7 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 
 // The flags that every `serve` has. A doc comment here could replace the description of the command.
 #[derive(clap::Args, Clone)]
+#[expect(missing_docs, reason = "clap would put a doc comment into the help")]
 pub struct ServerFlags {
     /// Client listen address [default: the one in --cluster]
     #[arg(long, value_name = "HOST:PORT")]
@@ -73,6 +74,7 @@ pub enum ProcessOwner {
 /// What follows an orderly shutdown.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum AfterRun {
+    /// The server ends.
     Nothing,
     /// The next run begins at once, with a new recording.
     Restart,
@@ -90,9 +92,11 @@ pub trait ServedClients: 'static {
 
 /// A server that is being assembled.
 pub struct ServerAssembly {
+    /// The runtime of the transport.
     pub secure: SecureRuntime,
     /// The signal for the loop that drives the process.
     pub stop: Stop,
+    /// The writer of the files in the data directory.
     pub files: FileWriter,
     flags: ServerFlags,
     owner: ProcessOwner,

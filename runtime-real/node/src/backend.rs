@@ -6,6 +6,7 @@ use tracing::{info, warn};
 
 // A doc comment here could replace the description of a command.
 #[derive(Args, Clone, Copy)]
+#[expect(missing_docs, reason = "clap would put a doc comment into the help")]
 pub struct BackendOptions {
     /// Insist on `io_uring` or `portable` [default: $SEEDFAST_RUNTIME, or io_uring where it is allowed]
     #[arg(long, value_name = "NAME")]

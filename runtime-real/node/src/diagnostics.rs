@@ -3,11 +3,10 @@
 use crate::cluster::HostPort;
 use crate::restart_probe::RestartProbe;
 use crate::security::{Audience, SecureRuntime};
-use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
-use seedfast_runtime::__private::{DialFailure, conflicts, last_dial};
+use seedfast_boundary::{Duration, Instant, NodeId, PeerSet, one_line};
 use seedfast_runtime::runtime::{Error, Runtime};
 use seedfast_runtime::transport::{MeshView, Refused};
+use seedfast_runtime::{DialFailure, conflicts, last_dial};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -33,6 +32,7 @@ pub(crate) struct BoundPort {
 
 /// A member to which this node cannot connect.
 pub struct UnreachablePeer {
+    /// The id of the member.
     pub node: NodeId,
     /// The value of the label `cause`.
     pub cause: &'static str,
@@ -42,9 +42,13 @@ pub struct UnreachablePeer {
 
 /// One sample of a gauge. Its labels need no escaping.
 pub struct DiagnosticGauge {
+    /// The name of the metric.
     pub name: &'static str,
+    /// The description of the metric.
     pub help: &'static str,
+    /// The names and the values of its labels.
     pub labels: Vec<(&'static str, String)>,
+    /// The current value.
     pub value: u64,
 }
 
@@ -54,6 +58,7 @@ struct PeerOutage {
     logged: Option<&'static str>,
 }
 
+/// The source of a node's warnings and gauges about its connections and certificates.
 pub struct NodeDiagnostics {
     secure: SecureRuntime,
     mesh: MeshView<SecureRuntime>,
@@ -116,6 +121,7 @@ impl NodeDiagnostics {
         }
     }
 
+    /// Returns the members to which the last attempt to connect has failed.
     pub fn unreachable_peers(&self) -> Vec<UnreachablePeer> {
         let describe = |node| {
             let (address, failure) = last_dial(&self.mesh, node)?;

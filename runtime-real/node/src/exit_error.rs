@@ -1,6 +1,6 @@
 //! Errors that end the program: one sentence, and an exit code for scripts.
 
-use seedfast_boundary::__private::one_line;
+use seedfast_boundary::one_line;
 use std::process::ExitCode;
 
 /// The reason why the program terminates, and its exit code.

@@ -41,8 +41,10 @@ pub enum UnusableIdentity {
     /// The text begins with something else.
     #[error("is not an identity file of {0}: check the directory")]
     Other(&'static str),
+    /// The text is incomplete, or does not match its checksum.
     #[error("is damaged: put back the whole file, or replace this replica")]
     Damaged,
+    /// The text has the first format, and this program reads up to the second.
     #[error("has format {0} and this program reads up to {1}: start a newer program")]
     Newer(u32, u8),
     /// The text matches its checksum, and has fields or values that this program does not know.

@@ -6,12 +6,11 @@ use crate::security::{Audience, SecureListener, SecureRuntime, SecureStream};
 use seedfast_boundary::{Duration, Instant};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept};
 use seedfast_runtime::transport::{Identification, Limits, Mesh, MeshCounters, Refused};
-use seedfast_runtime_real::__private::open_files_limit;
-use seedfast_runtime_real::{RealRuntime, RealTask};
+use seedfast_runtime_real::{RealRuntime, RealTask, open_files_limit};
 use std::pin::Pin;
 use tracing::{debug, warn};
 
-pub use seedfast_runtime::__private::{resident_limits, transport_counters};
+pub use seedfast_runtime::{resident_limits, transport_counters};
 
 /// Maximum time to wait for a resource in use, then the interval between attempts.
 const RELEASE: Duration = Duration::from_secs(2);

@@ -46,6 +46,7 @@ pub struct LocalCluster {
 
 /// What a program has decided about its local cluster.
 pub struct LocalLayout {
+    /// The nodes and their addresses.
     pub cluster: Cluster,
     /// Whether the nodes have no data yet.
     pub is_new: bool,

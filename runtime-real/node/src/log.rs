@@ -7,7 +7,7 @@
 //! log that to the same place.
 
 use clap::{Args, ValueEnum};
-use seedfast_boundary::__private::{breaks_line, one_line};
+use seedfast_boundary::{breaks_line, one_line};
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -36,6 +36,7 @@ pub struct LogOptions {
 
 /// The log level. Each level includes the messages of those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[expect(missing_docs, reason = "clap would put a doc comment into the help")]
 pub enum LogLevel {
     Off,
     Error,
@@ -46,6 +47,7 @@ pub enum LogLevel {
 
 /// The format of log messages, which take one line each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[expect(missing_docs, reason = "clap would put a doc comment into the help")]
 pub enum LogFormat {
     Text,
     Json,

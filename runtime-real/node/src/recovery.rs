@@ -7,7 +7,7 @@ use crate::history::{RecordFile, seconds_now};
 use crate::launcher::{POLL_INTERVAL, poll};
 use clap::Args;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_runtime::__private::identity::{Exclusion, RestoreIntent};
+use seedfast_runtime::identity::{Exclusion, RestoreIntent};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
@@ -17,6 +17,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 // Doc comments on these types could replace the descriptions of the commands.
 #[derive(Args, Clone, Default)]
+#[expect(missing_docs, reason = "clap would put a doc comment into the help")]
 pub struct AbsentFlag {
     /// The ids of founders that will not come, so that the cluster forms without them
     #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = cluster::node)]
@@ -24,6 +25,7 @@ pub struct AbsentFlag {
 }
 
 #[derive(Args)]
+#[expect(missing_docs, reason = "clap would put a doc comment into the help")]
 pub struct IntentFlags {
     /// Make a separate installation, as for a rehearsal, which does nothing to the cluster that was backed up
     #[arg(long, conflicts_with_all = ["supersede", "also_supersede"])]
@@ -40,6 +42,7 @@ pub struct IntentFlags {
 }
 
 #[derive(Args)]
+#[expect(missing_docs, reason = "clap would put a doc comment into the help")]
 pub struct ReadmitArgs {
     /// The data directory of the stopped node
     #[arg(long, value_name = "DIR")]

@@ -5,13 +5,12 @@
 //! From then on, only a peer that has recorded one of the same journals can end it. Each generation has an id of its own.
 
 use crate::security::SecureRuntime;
-use seedfast_boundary::__private::one_line;
 use seedfast_boundary::id::MAX_NODES;
-use seedfast_boundary::{ClusterId, PeerSet};
-use seedfast_runtime::__private::identity::{IdentityClaim, IdentityGuard};
-use seedfast_runtime::__private::{PeerScreen, PeerVerdict, PositionSink, ScreenedPeer, screen_peers};
+use seedfast_boundary::{ClusterId, PeerSet, one_line};
+use seedfast_runtime::identity::{IdentityClaim, IdentityGuard};
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::transport::{JournalId, Mesh};
+use seedfast_runtime::{PeerScreen, PeerVerdict, PositionSink, ScreenedPeer, screen_peers};
 use std::path::{self, Path};
 use std::rc::Rc;
 

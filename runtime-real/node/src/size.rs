@@ -1,6 +1,6 @@
 //! Human-readable sizes: `64MiB`, `1GiB`, or a number of bytes.
 
-use seedfast_boundary::__private::parse_size;
+use seedfast_boundary::parse_size;
 
 /// Parses a size and returns the number of bytes.
 ///

@@ -3,7 +3,7 @@
 use crate::alarms::wake;
 use crate::choices::Choices;
 use seedfast_boundary::{ConnectionId, Instant, NodeId};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::stream::{CHUNK_HEADER, Pipe, StreamChunk, flag};
 use std::collections::VecDeque;
 use std::task::Waker;

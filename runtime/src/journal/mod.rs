@@ -13,31 +13,20 @@
 //! - `writer`: group commit, the durable mark, checkpoints; `pieces`: snapshots
 
 mod decide;
-#[doc(hidden)]
 pub mod frame;
-#[doc(hidden)]
 pub mod layout;
-#[doc(hidden)]
 pub mod mark;
-#[doc(hidden)]
 pub mod metadata;
-#[doc(hidden)]
 pub mod pieces;
 pub(crate) mod position;
-#[doc(hidden)]
 pub mod recovery;
-#[doc(hidden)]
 pub mod refusal;
-#[doc(hidden)]
 pub mod row;
-#[doc(hidden)]
 pub mod survey;
 mod write_buffer;
-#[doc(hidden)]
 pub mod writer;
 
 pub use layout::{DeviceOrigin, FormatError, Identity, Layout, Options, format};
-#[doc(hidden)]
 pub use {
     decide::ExpectedOwner,
     frame::RecordKind,

@@ -42,7 +42,6 @@ impl Connections {
     }
 
     /// Wakes the task of every stream.
-    #[doc(hidden)]
     pub fn wake_all(&self) {
         for task in self.0.tasks.borrow().values() {
             if let Some(task) = task.take() {

@@ -81,19 +81,12 @@ mod recorder;
 mod replay;
 
 pub use block::seal;
-pub use reading::{RecordingSource, Unreadable};
+pub use input::{put as put_input, take as take_input};
+pub use protocol::{ProtocolHeader, text};
+pub use reading::{RecordingSource, TurnReader, Unreadable};
 pub use record::{RecordingEnd, RecordingEntry};
-pub use recorder::Sink;
+pub use recorder::{Sink, TurnRecorder};
 pub use replay::{Replay, ReplayDifference, ReplayedTurn};
 
 /// The first bytes of every recording; the last of them is the version of the format.
 pub const MAGIC: [u8; 8] = *b"SEEDREC\x01";
-
-/// What the other crates of Seedfast need. It may change in any release.
-#[doc(hidden)]
-pub mod __private {
-    pub use super::input::{put as put_input, take as take_input};
-    pub use super::protocol::{ProtocolHeader, text};
-    pub use super::reading::TurnReader;
-    pub use super::recorder::TurnRecorder;
-}

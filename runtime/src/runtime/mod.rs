@@ -272,7 +272,7 @@ pub trait Stream: 'static {
 
     /// Returns how the stream's own handshake has failed, if the stream has ended during one.
     #[doc(hidden)]
-    fn handshake_failure(&self) -> Option<crate::__private::DialFailure> {
+    fn handshake_failure(&self) -> Option<crate::DialFailure> {
         None
     }
 

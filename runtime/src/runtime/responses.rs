@@ -3,7 +3,7 @@
 use super::clients::{Clients, Limits};
 use crate::outbox::Outbox;
 use crate::output::Output;
-use seedfast_boundary::__private::with_bounded_responses;
+use seedfast_boundary::with_bounded_responses;
 
 pub(super) struct BurstResponses {
     pub(super) clients: Clients,

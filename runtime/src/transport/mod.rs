@@ -13,10 +13,8 @@
 //! (`journals`).
 
 mod backoff;
-#[doc(hidden)]
 pub mod frame;
 mod hello;
-#[doc(hidden)]
 pub mod journals;
 pub(crate) mod mesh;
 mod outgoing;
@@ -25,17 +23,11 @@ mod properties;
 mod refused;
 pub(crate) mod registry;
 
-#[doc(hidden)]
 pub use backoff::Backoff;
-#[doc(hidden)]
 pub use frame::{Decoder, HEADER, Seal, peek};
-#[doc(hidden)]
 pub use hello::{HELLO, Hello, OLDEST, VERSION};
-pub use journals::JournalId;
-#[doc(hidden)]
-pub use journals::{JOURNALS, Journals};
+pub use journals::{JOURNALS, JournalId, Journals};
 pub use mesh::{Identification, Limits, Mesh, MeshCounters, MeshView};
-#[doc(hidden)]
 pub use outgoing::Outgoing;
 pub use refused::Refused;
 pub use registry::REGISTRY;

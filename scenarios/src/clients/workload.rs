@@ -3,8 +3,7 @@
 use seedfast_core::paxos::{Config, NEWEST_VERSION};
 use seedfast_core::{GroupId, PeerSet};
 use seedfast_kv::Limits;
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::PlanNumbers;
+use seedfast_sim::{PlanKey, PlanNumbers};
 
 const MICRO: u64 = 1_000;
 const MILLI: u64 = 1_000_000;

@@ -8,14 +8,13 @@ use crate::replicated::{LONGEST_SNAPSHOT, TestedMachine};
 use seedfast_core::client::{Response, Status};
 use seedfast_core::journal::{DeviceOrigin, Identity, Options};
 use seedfast_core::machine::BoxedMachine;
-use seedfast_core::paxos::observe::CommandSeen;
-use seedfast_core::paxos::observe::{TIME_STEP, VERSION_DECIDED};
+use seedfast_core::paxos::observe::{CommandSeen, TIME_STEP, VERSION_DECIDED};
 use seedfast_core::paxos::{Ballot, Config, Replica, Slot, format, founding};
 use seedfast_core::{Duration, Geometry, GroupId, Incarnation, Instant, NodeId, PeerSet, Process, SessionId};
 use seedfast_kv::{Reply, Store};
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::CLUSTER;
-use seedfast_sim::{ClientId, ClientInput, ClientOutbox, Formatted, Scene, Seen, Violation};
+use seedfast_sim::{
+    BTreeMap, CLUSTER, ClientId, ClientInput, ClientOutbox, Formatted, Scene, Seen, Violation,
+};
 
 /// The group that clients send requests to.
 const GROUP: GroupId = GroupId(0);

@@ -3,9 +3,8 @@
 use seedfast_core::paxos::timer::Timer;
 use seedfast_scenarios::library::EVERYTHING;
 use seedfast_scenarios::oracles::leases::ExclusiveLeases;
-use seedfast_sim::__private::{fired_strikes, list_fired_strikes};
 use seedfast_sim::trace::{Actor, Event, EventKind, Memory, TraceReader, TurnCause};
-use seedfast_sim::{Fault, Plan, Scenario, World};
+use seedfast_sim::{Fault, Plan, Scenario, World, fired_strikes, list_fired_strikes};
 use std::collections::{BTreeMap, BTreeSet};
 
 fn shared_plans() -> impl Iterator<Item = (u64, Plan)> {
@@ -65,7 +64,7 @@ fn one_seed_in_seven_names_its_kind() {
     let named: Vec<u64> = (0..20).filter(|seed| EVERYTHING.plan(*seed).seed_kind().is_some()).collect();
     assert_eq!(named, [2, 9, 16]);
     let kinds: BTreeSet<String> = shared_plans().filter_map(|(_, plan)| plan.seed_kind()).collect();
-    let all = seedfast_harness::__private::SEED_KINDS.iter().map(|kind| kind.name);
+    let all = seedfast_harness::SEED_KINDS.iter().map(|kind| kind.name);
     let missing: Vec<_> = all.filter(|name| !kinds.contains(*name)).collect();
     assert_eq!(missing, ["leaks", "only lies", "rival changes"]);
 }

@@ -5,8 +5,8 @@ mod resp;
 #[doc(hidden)]
 pub use resp::RespConnection;
 #[doc(inline)]
-pub use seedfast_node::__private::access::{Access, BlockingStream, LONGEST_PASSWORD};
+pub use seedfast_node::access::{Access, BlockingStream, LONGEST_PASSWORD};
 #[doc(hidden)]
-pub use seedfast_node::__private::access::{
+pub use seedfast_node::access::{
     client_of, provider, read_authorities, read_certificates, read_passwords, trusting,
 };

@@ -11,7 +11,7 @@ use seedfast_core::paxos::{NEWEST_VERSION, ReplicaStatus, Slot};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::clients::Clients;
 use seedfast_core::{Buffer, Duration, NodeId};
-use seedfast_node::__private::file_writer::FileWriter;
+use seedfast_node::file_writer::FileWriter;
 use seedfast_runtime_real::RealRuntime;
 use std::cell::Cell;
 use std::fmt::Display;

@@ -3,7 +3,7 @@
 use super::{ChildProcess, PATIENCE, POLL_INTERVAL, PortPool, loopback, poll};
 use crate::access::{Access, RespConnection};
 use seedfast_kv::resp::answer::RespValue;
-use seedfast_node::__private::launcher::{run_to_success, signal};
+use seedfast_node::launcher::{run_to_success, signal};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;

@@ -11,9 +11,7 @@ mod roaming;
 pub use cluster::{LoopbackCluster, LoopbackReplica};
 pub use info::ReplicaInfo;
 pub use roaming::{RoamingClient, Unanswered};
-pub use seedfast_node::__private::launcher::{
-    ChildProcess, PATIENCE, POLL_INTERVAL, PortPool, loopback, poll, signal,
-};
+pub use seedfast_node::launcher::{ChildProcess, PATIENCE, POLL_INTERVAL, PortPool, loopback, poll, signal};
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;

@@ -3,7 +3,7 @@
 use super::alarms::ALARMS;
 use super::{Monitor, capacity, transport_counters};
 use crate::machine::of_store;
-use seedfast_core::__private::MetricWriter;
+use seedfast_core::MetricWriter;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{Replica, ReplicaStatus};
 use seedfast_kv::Store;

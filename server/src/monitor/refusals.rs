@@ -11,7 +11,7 @@ use seedfast_core::{NodeId, PeerSet};
 use std::path::Path;
 use tracing::warn;
 
-pub(super) use seedfast_node::__private::listeners::LoggedRefusals;
+pub(super) use seedfast_node::listeners::LoggedRefusals;
 
 impl Monitor {
     /// Logs the last refusal if there was a new one.

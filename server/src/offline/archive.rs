@@ -28,7 +28,7 @@ use crate::directory::private_file;
 use crate::identity::{self, DirectoryIdentity, UnusableIdentity};
 use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_core::storage::{Failure, Range};
-use seedfast_node::__private::lineage::{ClusterLineage, IdentityRecord};
+use seedfast_node::lineage::{ClusterLineage, IdentityRecord};
 use std::fs::File;
 use std::hash::Hasher as _;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};

@@ -12,7 +12,7 @@ use crate::size;
 use seedfast_core::journal::Metadata;
 use seedfast_core::paxos::__private::stores_dispute;
 use seedfast_core::storage::Range;
-use seedfast_node::__private::history::{self, seconds_now};
+use seedfast_node::history::{self, seconds_now};
 use std::io;
 
 /// Makes a backup, reads it back, and prints a summary.

@@ -3,7 +3,7 @@
 use crate::cli::{MemberArgs, name};
 use crate::size;
 use clap::{ArgGroup, Args};
-use seedfast_node::__private::recovery::{AbsentFlag, IntentFlags};
+use seedfast_node::recovery::{AbsentFlag, IntentFlags};
 use std::path::PathBuf;
 
 const CODES: &str = "Exit codes: 0 sound; 1 damaged, as the output describes; 2 wrong usage, not a journal, or in use by a \

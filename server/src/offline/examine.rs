@@ -9,9 +9,8 @@ use seedfast_core::blocking::RecoveryOutcome;
 use seedfast_core::journal::layout::{COPY_MAX, COPY_MIN};
 use seedfast_core::journal::mark::{MARK, Mark, MarkCopy};
 use seedfast_core::journal::metadata::MetadataCopy;
-use seedfast_core::journal::survey;
 use seedfast_core::journal::{
-    DeviceOrigin, ExpectedOwner, Metadata, Refusal, Row, Rows, SnapshotFound, frame,
+    DeviceOrigin, ExpectedOwner, Metadata, Refusal, Row, Rows, SnapshotFound, frame, survey,
 };
 use seedfast_core::paxos::Ballot;
 use seedfast_core::storage::Range;

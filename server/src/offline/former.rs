@@ -130,7 +130,7 @@ mod tests {
     use seedfast_core::machine::{BoxedMachine, Buffered, ChunkedMachine};
     use seedfast_core::{Duration, Geometry, NodeId, PeerSet, SessionId};
     use seedfast_kv::shipped::SMALLEST;
-    use seedfast_node::__private::recovery::{AbsentFlag, IntentFlags};
+    use seedfast_node::recovery::{AbsentFlag, IntentFlags};
     use seedfast_testkit::cluster::{CLUSTER, GROUP, TestCluster};
     use seedfast_testkit::fixtures::Fixture;
     use seedfast_testkit::pile::Pile;

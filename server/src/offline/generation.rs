@@ -9,8 +9,8 @@ use seedfast_core::journal::layout::COPY_MAX;
 use seedfast_core::journal::survey;
 use seedfast_core::transport::JournalId;
 use seedfast_core::{Geometry, PeerSet, Range};
-use seedfast_node::__private::history::seconds_now;
-use seedfast_node::__private::lineage::{ClusterLineage, IdentityRecord, PlannedRestore, RestoreIntent};
+use seedfast_node::history::seconds_now;
+use seedfast_node::lineage::{ClusterLineage, IdentityRecord, PlannedRestore, RestoreIntent};
 
 /// Returns the first record of the directory with this identity. A replacement has no intent, and stays in the generation
 /// of its backups.

@@ -13,7 +13,7 @@ use crate::identity::{self, DirectoryIdentity};
 use seedfast_core::journal::layout::COPY_MAX;
 use seedfast_core::journal::{ExpectedOwner, Metadata, survey};
 use seedfast_core::{Failure, Range};
-use seedfast_node::__private::history::{RecordFile, seconds_now};
+use seedfast_node::history::{RecordFile, seconds_now};
 use std::path::Path;
 
 /// How often a journal is read before it counts as damaged or too busy.

@@ -24,9 +24,9 @@ use seedfast_core::journal::{
 use seedfast_core::paxos::{Ballot, commands_of};
 use seedfast_core::storage::Failure;
 use seedfast_core::{GroupId, Range, Step};
-use seedfast_node::__private::history::create as create_record;
-use seedfast_node::__private::lineage::RestoreIntent;
-use seedfast_node::__private::recovery::{IntentFlags, with_age};
+use seedfast_node::history::create as create_record;
+use seedfast_node::lineage::RestoreIntent;
+use seedfast_node::recovery::{IntentFlags, with_age};
 use std::fs::OpenOptions;
 use std::path::Path;
 

@@ -1,8 +1,7 @@
 //! Collects what processes pass to [`Outbox::describe_write`]. It is no part of the trace.
 
 use super::WorldContext;
-use seedfast_boundary::__private::described_writes;
-use seedfast_boundary::{Input, Now, OperationId, Outbox, Process};
+use seedfast_boundary::{Input, Now, OperationId, Outbox, Process, described_writes};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The index of a turn's event in the trace, an operation that the turn has submitted, and its description.

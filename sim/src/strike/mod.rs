@@ -153,7 +153,6 @@ pub enum StrikeEffect {
         is_isolated: bool,
     },
     /// Some messages between nodes arrive very late, even if their link has been cut since they were sent.
-    #[doc(hidden)]
     Late {
         /// The messages.
         messages: LateSelection,
@@ -163,16 +162,12 @@ pub enum StrikeEffect {
         lasts: Nanos,
     },
     /// A directed test acts.
-    #[doc(hidden)]
     Directed(DirectedStep),
     /// Further strikes are drawn during the run.
-    #[doc(hidden)]
     Triggers(Box<TriggerRule>),
     /// The operator of a protocol acts.
-    #[doc(hidden)]
     Operator(OperatorStep),
     /// The process of a protocol's node is killed, and starts again as the other build.
-    #[doc(hidden)]
     Upgrade {
         /// The time until it starts again.
         lasts: Nanos,
@@ -181,10 +176,8 @@ pub enum StrikeEffect {
         is_rollback: bool,
     },
     /// The node of a protocol is Byzantine for the rest of the run: judges and clients ignore it.
-    #[doc(hidden)]
     Byzantine,
     /// A Byzantine node withholds or changes messages.
-    #[doc(hidden)]
     Lie(LieRule),
 }
 
@@ -216,7 +209,6 @@ pub enum FileFault {
 
 impl StrikeEffect {
     /// Whether it is only a [group](Self::Faults) of faults.
-    #[doc(hidden)]
     pub fn is_group(&self) -> bool {
         matches!(self, Self::Faults(_))
     }
@@ -289,7 +281,6 @@ impl PlannedStrike {
     }
 
     /// Whether a trigger has chosen its moment.
-    #[doc(hidden)]
     pub fn is_triggered(&self) -> bool {
         self.moment.as_ref().is_some_and(|moment| moment.class.is_some())
     }

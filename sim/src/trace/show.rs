@@ -5,15 +5,12 @@ use super::codec::commands::fired_strike;
 use super::event::{Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause};
 use crate::strike::sentence::traced_sentence;
 use core::fmt;
-use seedfast_boundary::__private::one_line;
-use seedfast_boundary::OperationId;
+use seedfast_boundary::{OperationId, one_line};
 
 /// The id of a message that has none, because it is not from a trace. Lines omit it.
-#[doc(hidden)]
 pub const UNNUMBERED: u64 = u64::MAX;
 
 /// Formats the length and the first bytes of a payload.
-#[doc(hidden)]
 pub fn shown_bytes(bytes: &[u8]) -> impl fmt::Display {
     fmt::from_fn(move |f| {
         write!(f, "{} bytes", bytes.len())?;
@@ -239,7 +236,6 @@ impl fmt::Display for EventKind<'_> {
 
 impl Event<'_> {
     /// Formats the event as a line, in which the `description` of a message or a write replaces its kind and bytes.
-    #[doc(hidden)]
     pub fn described(&self, description: Option<&str>) -> impl fmt::Display {
         fmt::from_fn(move |f| {
             write!(f, "{:>14} {:<4}", self.at.to_string(), self.who)?;

@@ -1,7 +1,7 @@
 //! Ordered maps and sets that compile quickly, with the names and the methods of the standard library's.
 //!
 //! Its B-tree is compiled anew for each pair of key and value types. The simulator has over 300 such pairs, which would
-//! add 11 % to the CPU time of a clean `cargo build --workspace --bins`. To measure that, re-export its types in `__private.rs`.
+//! add 11 % to the CPU time of a clean `cargo build --workspace --bins`. To measure that, re-export its types in `lib.rs`.
 //!
 //! These trees have only two levels, and so need no rebalancing: a root, and
 //! leaves that are sorted vectors. A search takes logarithmic time. A change also shifts part of a leaf, which has

@@ -2,9 +2,9 @@
 
 use crate::common::*;
 use seedfast_boundary::{Buffer, Input, NodeId, SessionId};
-use seedfast_sim::__private::{CommandReceiver, command_mistake, upgrade_faults};
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::*;
+use seedfast_sim::{CommandReceiver, command_mistake, upgrade_faults};
 
 #[test]
 fn one_message_is_lost_or_overtaken() {

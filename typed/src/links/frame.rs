@@ -5,10 +5,9 @@
 //! ```
 //! The checksum is inverted so that no such frame is taken for a plain message, or the reverse.
 
-use seedfast_boundary::__private::LINK_CONTROL;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::codec::{Reader, Write};
-use seedfast_boundary::{Buffer, BufferMut};
+use seedfast_boundary::{Buffer, BufferMut, LINK_CONTROL};
 
 /// Bytes that a frame has in addition to its message.
 pub(crate) const OVERHEAD: usize = 41;

@@ -6,13 +6,12 @@ use crate::base::files;
 use crate::base::text::{Console, Paint, abbreviated, count, grouped};
 use crate::base::user_error::UserError;
 use elle::{HistoryRequirement, IgnoredElleArgs};
-use seedfast_harness::__private::history_value;
-use seedfast_harness::__private::read_history;
 use seedfast_harness::checkers::{
     Analysis, CheckSettings, ClientHistory, ConsistencyModel, Datum, EntrySource, HistoryFile, HistoryKind,
     check_with,
 };
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_harness::{history_value, read_history};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, BufReader};

@@ -12,9 +12,8 @@ use crate::shrink::lab::TrialRunner;
 use crate::shrink::{ShrinkResources, rate, shrink_case};
 use crate::store::bundle::{Bundle, FailureRate};
 use crate::store::scenarios;
-use seedfast_sim::__private::BTreeSet;
-use seedfast_sim::Scenario;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeSet, Scenario};
 use std::path::Path;
 use std::time::Duration;
 

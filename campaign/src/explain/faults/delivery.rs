@@ -1,9 +1,8 @@
 //! Whether signals and pauses have met a process. Unlike an armed crash, they do not wait for the next one.
 
 use super::InjectedFault;
-use seedfast_sim::__private::{KernelNotice, ProgramFault, received_fault};
 use seedfast_sim::trace::{EventKind, TurnCause};
-use seedfast_sim::{Fault, Nanos};
+use seedfast_sim::{Fault, KernelNotice, Nanos, ProgramFault, received_fault};
 
 /// Follows the signals and pauses of one node, by their indices among the injected faults.
 #[derive(Default)]

@@ -17,15 +17,15 @@ pub(crate) use settings::{is_fault_setting, of_setting};
 use crate::base::duration::approximate;
 use crate::run::events;
 use delivery::FaultDelivery;
-use seedfast_sim::__private::{
-    AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, FaultCategory, FaultDescription, KernelNotice,
-    KillCause, ProgramFault, RequestFault, fired_strikes, is_overdue_record, with_reasons,
-};
 use seedfast_sim::explanation::{ActionKind, Explanation};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
-use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed};
+use seedfast_sim::{
+    AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, Fault, FaultCategory, FaultDescription, KernelNotice,
+    KillCause, Nanos, ProgramFault, RequestFault, Scenario, Schedule, Timed, fired_strikes,
+    is_overdue_record, with_reasons,
+};
 use std::collections::HashMap;
 
 /// How a fault acts.

@@ -2,11 +2,11 @@
 
 use crate::base::duration::approximate;
 use crate::base::text::count;
-use seedfast_sim::__private::{ProgramFault, signal_name, strike_sentence, with_reasons};
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{
-    Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, PlanExecutor, Ppm, Scenario, Schedule, Target,
+    Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, PlanExecutor, Ppm, ProgramFault, Scenario,
+    Schedule, Target, signal_name, strike_sentence, with_reasons,
 };
 
 /// Latencies and errors of clocks below this are not worth a mention.

@@ -1,7 +1,7 @@
 //! The wording of the numbers of a plan. The names that settings of the engine have in bundles mean nothing to a user.
 
 use crate::base::text::count;
-use seedfast_sim::__private::PlanKey;
+use seedfast_sim::PlanKey;
 
 /// Whether a report names a setting even if shrinking has not shown that the failure needs it.
 pub(crate) fn is_fault_setting(key: &PlanKey) -> bool {

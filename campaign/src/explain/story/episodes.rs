@@ -4,7 +4,7 @@
 use super::steps::{PROMPT, RunSteps, StoryStep};
 use super::words::{has_digit, words};
 use crate::traffic::WireProtocol;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::ActionKind;
 
 /// Maximum number of a node's pending requests that are considered; the latest count.

@@ -1,6 +1,6 @@
 //! Recognises the errors in what a program printed, and reduces a traceback to its message and the user's frame.
 
-use seedfast_sim::__private::LoggedError;
+use seedfast_sim::LoggedError;
 use seedfast_sim::explanation::ProgramAction;
 
 const ERROR_WORDS: &str = "error exception fatal panic panicked critical failed refused timeout timed unexpectedly cannot \

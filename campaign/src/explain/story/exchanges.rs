@@ -6,7 +6,7 @@ use crate::traffic::timeline::StoryMoment;
 use crate::traffic::{
     self, DataAccess, ExchangeTraits, TrafficDecoder, TrafficExchange, WireMessage, WireProtocol, printable,
 };
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::{Explanation, ProgramAction, SocketChannel, TrafficEvent, TrafficKind};
 use std::ops::Range;
 

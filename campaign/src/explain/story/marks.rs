@@ -3,8 +3,8 @@
 use super::steps::{PROMPT, RunSteps, file_name, is_scratch_path, names_in};
 use super::words::shape;
 use crate::traffic::WireProtocol;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 impl RunSteps<'_> {
     /// Marks the writes after the last sync of each file from which a power loss took data.

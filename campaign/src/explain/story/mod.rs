@@ -27,9 +27,9 @@ pub(crate) use requests::client_requests;
 use super::{HEADING_LINES, at_most, section};
 use relevance::Relevance;
 use rows::StoryRows;
-use seedfast_sim::__private::{BTreeSet, FailureRecord};
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeSet, FailureRecord};
 use steps::RunSteps;
 
 /// Maximum number of episodes that compete for the rows.

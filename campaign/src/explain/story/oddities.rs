@@ -1,7 +1,7 @@
 //! Finds what is unusual in a run: failures, repetitions of what occurs once otherwise, and rare courses of a request.
 
 use super::steps::StoryStep;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::ActionKind;
 
 /// The number of failures of one kind from which none of them stands out.

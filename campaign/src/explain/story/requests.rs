@@ -2,7 +2,7 @@
 
 use super::exchanges::{StoryExchange, exchanges};
 use crate::explain::operations::{PlottedOperation, PlottedResult};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use seedfast_sim::explanation::Explanation;
 
 /// Returns the requests of the hosts that serve none themselves, as far as their protocols are understood.

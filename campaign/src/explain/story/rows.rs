@@ -9,9 +9,9 @@ use crate::traffic::WireProtocol;
 use crate::traffic::timeline::{
     StoryMoment, StoryRow, TEXT_WIDTH, aligned, excerpt, letter, reply_text, time,
 };
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction, TrafficKind};
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// Maximum number of bytes of the data of a file.
 const DATA_WIDTH: usize = 64;

@@ -8,9 +8,9 @@ use crate::base::secrets::looks_generated;
 use crate::traffic::DataAccess;
 use crate::traffic::timeline::{StoryMoment, time};
 use crate::traffic::{WireProtocol, printable};
-use seedfast_sim::__private::{BTreeMap, BTreeSet, FailureRecord};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeMap, BTreeSet, FailureRecord};
 
 /// The time in nanoseconds within which one thing follows another at once.
 pub(super) const PROMPT: u64 = 20_000_000;

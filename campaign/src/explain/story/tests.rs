@@ -2,8 +2,8 @@
 
 use super::FailureStory;
 use super::steps::is_scratch_path;
-use seedfast_sim::__private::{FailureClass, FailureRecord, LoggedError, QuotedLine};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, Explanation, ProgramAction};
+use seedfast_sim::{FailureClass, FailureRecord, LoggedError, QuotedLine};
 
 fn printing(lines: impl Iterator<Item = String>) -> Explanation {
     let mut explanation = Explanation::default();

@@ -6,9 +6,9 @@
 use super::steps::StoryStep;
 use super::words::{has_digit, without_timestamp, words};
 use crate::traffic::timeline::{is_small_number, occurrences};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::explanation::ActionKind;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// The number of steps from which a slot with one word is a constant, and up to which a value is rare in a slot.
 const FEW: usize = 3;

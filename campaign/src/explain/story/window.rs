@@ -7,9 +7,8 @@ use super::steps::StoryStep;
 use crate::explain::WindowLine;
 use crate::explain::faults::FailureClue;
 use crate::traffic::timeline::{StoryRow, aligned};
-use seedfast_sim::__private::BTreeSet;
-use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeSet, Nanos};
 use std::ops::RangeInclusive;
 
 /// Number of steps that the story of a report has room for, approximately.

@@ -12,9 +12,8 @@ use crate::run::pool::{PooledRun, RunPool, run_one};
 use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
 use crate::traffic::TrafficDecoder;
-use seedfast_sim::__private::{RequestDeviation, SuiteTest};
 use seedfast_sim::draw::Branch;
-use seedfast_sim::{Outcome, Plan, Scenario, World};
+use seedfast_sim::{Outcome, Plan, RequestDeviation, Scenario, SuiteTest, World};
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
@@ -81,12 +80,17 @@ pub(crate) fn require_request_support() -> Result<&'static dyn RequestSupport, U
 /// The settings of the runs without faults.
 #[derive(Clone)]
 pub struct RequestSurvey {
+    /// The scenario that is explored.
     pub scenario: &'static dyn Scenario,
     /// The plan of the scenario's scope.
     pub plan: Plan,
+    /// The bounds of the exploration.
     pub bounds: ExplorationBounds,
+    /// Number of runs at a time.
     pub jobs: usize,
+    /// The threads on which they run.
     pub threads: WorkerThreads,
+    /// The real time after which a run counts as stuck.
     pub watchdog: Duration,
     /// Whether other shards have to arrive at the same numbers.
     pub is_shared: bool,
@@ -112,8 +116,11 @@ impl RequestSurvey {
 
 /// A schedule that was run and judged.
 pub struct JudgedSchedule {
+    /// Its seed and its plan.
     pub trial: Trial,
+    /// The outcome of its run.
     pub outcome: Outcome,
+    /// Its verdict.
     pub tally: RequestTally,
     /// A new item to review that may be the finding, of which only the proof has gone.
     pub remainder: Option<String>,

@@ -1,6 +1,6 @@
 //! What became of the faults at requests. It adds up over schedules and shards, in any order.
 
-use seedfast_sim::__private::SuiteTest;
+use seedfast_sim::SuiteTest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,13 +27,17 @@ pub fn outcome_of(verdict: &str) -> &'static str {
 pub struct RequestCensus {
     /// Number of selected tests; 0 without a suite.
     pub tests: u64,
-    /// Number of those that were run, that passed, and that also sent a request.
+    /// Number of those that were run.
     pub tests_run: u64,
+    /// Number of those that passed.
     pub tests_passed: u64,
+    /// Number of those that also sent a request.
     pub tests_with_requests: u64,
     /// The tests that fail without faults, with the reasons.
     pub left_out: BTreeMap<String, String>,
+    /// Number of requests.
     pub requests: u64,
+    /// Number of distinct shapes among the requests.
     pub shapes: u64,
     /// That of the survey, which a resumption needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -48,6 +52,7 @@ pub fn test_name(test: &SuiteTest) -> &str {
 /// The schedules with one verdict and one cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestGroup {
+    /// Number of schedules.
     pub schedules: u64,
     /// The affected tests, as the numbers of a plan that select them.
     pub tests: BTreeSet<String>,
@@ -55,6 +60,7 @@ pub struct RequestGroup {
     pub faults: BTreeSet<String>,
     /// The lowest schedule, which the other fields describe.
     pub first: u64,
+    /// The description of the cause.
     pub sentence: String,
     /// The requests around the fault, if this is the finding of a test.
     pub story: Vec<String>,
@@ -63,6 +69,7 @@ pub struct RequestGroup {
 /// The verdicts of an exploration of requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestTally {
+    /// Number of schedules by the name of their verdict.
     pub verdicts: BTreeMap<String, u64>,
     /// The shapes that have had a fault.
     pub shapes: BTreeSet<u32>,
@@ -71,10 +78,12 @@ pub struct RequestTally {
 }
 
 impl RequestTally {
+    /// Whether no schedule has a verdict.
     pub fn is_empty(&self) -> bool {
         self.verdicts.is_empty()
     }
 
+    /// Returns the schedules whose finding has this kind.
     pub fn finding(&self, kind: &str) -> Option<&RequestGroup> {
         self.groups.get(FINDING)?.get(kind)
     }
@@ -88,6 +97,7 @@ impl RequestTally {
             .sum()
     }
 
+    /// Adds the verdicts of other schedules.
     pub fn merge(&mut self, other: &RequestTally) {
         for (verdict, number) in &other.verdicts {
             *self.verdicts.entry(verdict.clone()).or_default() += number;

@@ -7,8 +7,7 @@ use crate::explain::faults::{FailureClue, FaultCourse, InjectedFault, most_relev
 use crate::explain::operations::{PlottedOperation, PlottedResult};
 use crate::explain::seconds;
 use crate::show::Drawing;
-use seedfast_sim::__private::BTreeSet;
-use seedfast_sim::Nanos;
+use seedfast_sim::{BTreeSet, Nanos};
 use std::fmt::Write as _;
 
 /// The edges of the plot, and the height of a fault's row, in the units of the SVG.

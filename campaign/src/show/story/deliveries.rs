@@ -4,7 +4,7 @@ use super::words;
 use crate::explain::seconds;
 use crate::show::Drawing;
 use crate::show::messages::{Class, ShownMessage};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// The time in nanoseconds after which a message is late, or could have been repeated.

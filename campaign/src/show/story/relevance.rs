@@ -3,8 +3,8 @@
 use super::{NAMED, ProtocolRow, RowRole, has_digit, words};
 use crate::show::CAUGHT_PANIC_LEVEL;
 use crate::show::messages::slots;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// The distance in rows from the failure or a fault at which a row is half as relevant.
 const HALF_DISTANCE: f64 = 8.0;

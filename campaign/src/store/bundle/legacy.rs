@@ -3,8 +3,7 @@
 use super::{Bundle, hash_of_text, plan_hash, read_plan};
 use crate::store::caught_panics;
 use crate::store::written_plan::WrittenPlan;
-use seedfast_sim::__private::LegacyPlan;
-use seedfast_sim::Plan;
+use seedfast_sim::{LegacyPlan, Plan};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;

@@ -35,7 +35,7 @@ use crate::paxos::{Ballot, Slot};
 use crate::time::{Duration, Instant, Now};
 use alloc::collections::{BTreeSet, VecDeque};
 use core::cmp::Ordering;
-use seedfast_runtime::__private::JournalInternals;
+use seedfast_runtime::JournalInternals;
 
 /// Undecided commands count this many times. A successor may not see them and use up the quota, and a third leader may
 /// still decide them, so they have to stay within the reserve.

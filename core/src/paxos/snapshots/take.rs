@@ -18,7 +18,7 @@ use crate::paxos::storage::{Storage, vote_of};
 use crate::paxos::turn::StorageTurn;
 use crate::time::{Duration, Instant};
 use alloc::vec::Vec;
-use seedfast_runtime::__private::JournalInternals;
+use seedfast_runtime::JournalInternals;
 
 /// Delay before the next attempt after a snapshot that did not fit. It doubles with each failure, because each
 /// attempt freezes the whole state. The delay is a time and not a number of slots, since a full log decides nothing.

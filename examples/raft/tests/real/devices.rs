@@ -6,7 +6,7 @@ use raft::DeclineReason::{LastMember, NotAMember, Unreachable, WouldLoseQuorum};
 use raft::StoreRequest::{AddNode, Get, HandOver, Put, RemoveNode, Snapshot};
 use raft::StoreResponse::{Declined, Done, Full, Value, Written};
 use seedfast::prelude::NodeId;
-use seedfast_node::__private::launcher::run_to_success;
+use seedfast_node::launcher::run_to_success;
 use std::process::Command;
 
 /// Numbers from here on have the longest encoding.

@@ -2,7 +2,7 @@
 
 use crate::nodes::free_address;
 use crate::{PATIENCE, RAFT};
-use seedfast_node::__private::launcher::{ChildProcess, poll, signal};
+use seedfast_node::launcher::{ChildProcess, poll, signal};
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::process::ExitStatusExt;

@@ -7,7 +7,7 @@ use raft::StoreRequest::{Get, HandOver, Put};
 use raft::StoreResponse::{Done, Value, Written};
 use seedfast::prelude::NodeId;
 use seedfast::{CallError, Client};
-use seedfast_node::__private::launcher::{POLL_INTERVAL, poll, run_to_success};
+use seedfast_node::launcher::{POLL_INTERVAL, poll, run_to_success};
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;

@@ -7,7 +7,7 @@ use raft::StoreResponse::{Done, Value, Written};
 use raft::{Raft, StoreRequest};
 use seedfast::Client;
 use seedfast::prelude::NodeId;
-use seedfast_node::__private::launcher::{POLL_INTERVAL, poll, run_to_success};
+use seedfast_node::launcher::{POLL_INTERVAL, poll, run_to_success};
 use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::{self, JoinHandle};

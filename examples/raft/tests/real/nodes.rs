@@ -1,6 +1,6 @@
 //! The nodes of a user's protocol as real processes on loopback.
 
-use seedfast_node::__private::launcher::{
+use seedfast_node::launcher::{
     ChildProcess, PATIENCE, POLL_INTERVAL, PortPool, poll, run_to_success, signal,
 };
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@ use crate::{RAFT, connect, repeat_until};
 use raft::StoreRequest::{AddNode, Get, Put, RemoveNode};
 use raft::StoreResponse::{Done, Value, Written};
 use seedfast::prelude::NodeId;
-use seedfast_node::__private::launcher::run_to_success;
+use seedfast_node::launcher::run_to_success;
 use std::fs;
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::checkers::object::DatumNumbers;
 use crate::checkers::{ClientHistory, ClientOperation, Datum};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// Maximum number of entries of all vector clocks, which then take 512 MiB.
 const MAX_CLOCK_ENTRIES: usize = 1 << 27;

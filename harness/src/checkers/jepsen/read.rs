@@ -6,7 +6,7 @@ use crate::checkers::{
     ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, MalformedHistory,
 };
 use encoding_rs_io::DecodeReaderBytesBuilder;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind};
 
 /// The number of the first process that has a name instead of a number.

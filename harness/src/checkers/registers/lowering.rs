@@ -8,7 +8,7 @@ use crate::checkers::object::{DatumNumbers, KeyHistory};
 use crate::checkers::{ClientOperation, Datum, MalformedHistory, OTHER_VALUE};
 use crate::linearizable::general::{Finding, TimedCall};
 use crate::linearizable::models::RegisterCall;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The lowest number of an ordinary value. A mutex has it while it is held.
 pub(super) const FIRST_VALUE: u32 = UNOBSERVED + 1;

@@ -16,7 +16,7 @@ pub use lowering::check_register;
 use super::object::KeyHistory;
 use super::{Analysis, ConsistencyModel, Datum, MalformedHistory};
 use search::OrderVerdict;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// The value of a register that was never written, or was deleted.

@@ -11,7 +11,7 @@
 use super::RegisterAction::{Append, Clear, Differs, Read, Swap, Write};
 use super::renaming::rename;
 use super::{EMPTY, NEVER, RegisterAction, RegisterHistory, RegisterStep, UNOBSERVED};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::draw::KeyedDraws;
 use std::ops::Range;
 

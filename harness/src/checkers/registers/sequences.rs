@@ -7,7 +7,7 @@ use super::lowering::FIRST_VALUE;
 use super::{EMPTY, RegisterHistory, RegisterStep};
 use crate::checkers::Datum;
 use crate::checkers::object::DatumNumbers;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 const ROOT: u32 = 0;
 

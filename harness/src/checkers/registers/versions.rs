@@ -12,7 +12,7 @@
 
 use super::RegisterAction::{Append, Clear, Differs, Read, Swap};
 use super::{EMPTY, NEVER, RegisterConflict, RegisterHistory, RegisterStep};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// What can store a value. Steps are named by their places.

@@ -6,7 +6,7 @@
 //! except for a level that ends at G-single.
 
 use super::graph::{Basis, DependencyEdge, DependencyGraph, DependencyKind};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::collections::VecDeque;
 
 /// Number of edges that the searches for one class may follow at first, and further for each transaction.

@@ -4,7 +4,7 @@ use super::graph::{Basis, Dependency, DependencyEdge, DependencyKind};
 use super::keys::{self, INITIAL, KeyAccess, KeyAccesses, StepFunction};
 use super::registers::{ExternalAccess, Precedence};
 use crate::checkers::{ClientHistory, CompletionType, Datum};
-use seedfast_sim::__private::CycleLink;
+use seedfast_sim::CycleLink;
 
 /// Maximum number of steps of a transaction, and of transactions of a cycle, that are spelt out.
 const SHOWN: usize = 16;

@@ -3,7 +3,7 @@
 
 use super::TransactionChecker;
 use super::keys::{INITIAL, KeyAccess, KeyAccesses};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 impl TransactionChecker<'_> {
     pub(super) fn check_fractured_reads(&mut self, keys: &[KeyAccesses<'_>]) {

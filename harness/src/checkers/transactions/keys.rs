@@ -3,7 +3,7 @@
 use super::registers::Precedence;
 use crate::checkers::datum::keyword;
 use crate::checkers::{ClientHistory, ClientOperation, Datum, MalformedHistory};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::fmt;
 
 /// The version of a key that was never written.

@@ -3,7 +3,7 @@
 use super::TransactionChecker;
 use super::graph::{Basis, Dependency, DependencyKind};
 use super::keys::{INITIAL, KeyAccess, KeyAccesses};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use seedfast_sim::sorting::SharedSort;
 
 impl TransactionChecker<'_> {

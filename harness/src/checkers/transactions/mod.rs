@@ -26,7 +26,7 @@ use super::{Analysis, CheckSettings, ClientHistory, ConsistencyModel, MalformedH
 use cycles::{CycleClass, CycleFinder};
 use graph::{Basis, Dependency, DependencyGraph, DependencyKind};
 use keys::KeyAccesses;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// The anomalies that need no search, each with the class of cycles along with which a level forbids it. Those that

@@ -5,8 +5,8 @@ use super::{UNWRITTEN, explain};
 use crate::checkers::object::DatumNumbers;
 use crate::checkers::{Analysis, ClientHistory, Datum, MalformedHistory};
 use crate::linearizable::general::{self, Finding, SequentialModel, TimedCall};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// Maximum number of bytes in which a search remembers what it has tried.
 const SEARCH_MEMORY: usize = 512 << 20;

@@ -9,7 +9,7 @@ use super::cycles::CycleClass;
 use super::graph::{Basis, Dependency, DependencyKind};
 use super::keys::{INITIAL, KeyAccesses};
 use crate::checkers::ClientHistory;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// An access that other transactions can depend on: a read before the transaction's own write, or its final write.

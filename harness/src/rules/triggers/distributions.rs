@@ -5,12 +5,11 @@
 //! several times, and any other one tends to undo what those have prepared.
 
 use crate::sampler::Draw;
-use seedfast_sim::__private::TriggerAction::{
+use seedfast_sim::TriggerAction::{
     self, Crash, CrashAll, CrashAndDelay, CrashInWrite, Delay, Hold, Isolate, IsolateAndStall, Mute, Pause,
     Stall,
 };
-use seedfast_sim::__private::{FollowUp, LateSelection, RelativeTime, TriggerRule, TriggerTimes};
-use seedfast_sim::Nanos;
+use seedfast_sim::{FollowUp, LateSelection, Nanos, RelativeTime, TriggerRule, TriggerTimes};
 
 type ActionSets = &'static [&'static [TriggerAction]];
 

@@ -9,10 +9,12 @@ use seedfast_boundary::{
     Buffer, DeviceId, Duration, GroupId, Input, Kind, Now, ObservationKind, Outbox, Output, PeerSet, Process,
     TimerId,
 };
-use seedfast_sim::__private::{TriggerRule, fired_strikes, list_fired_strikes, run_plan};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Event, EventKind, Memory, TraceReader};
-use seedfast_sim::{Fault, Loss, Nanos, Plan, RunRequest, Scenario, Target, Timed, World};
+use seedfast_sim::{
+    Fault, Loss, Nanos, Plan, RunRequest, Scenario, Target, Timed, TriggerRule, World, fired_strikes,
+    list_fired_strikes, run_plan,
+};
 
 const SEEDS: u64 = 60;
 const HEARTBEAT: Kind = Kind(1);

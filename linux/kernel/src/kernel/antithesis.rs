@@ -1,7 +1,7 @@
 //! The assertions of the Antithesis SDKs. Outside of Antithesis each SDK writes them as lines of JSON to the file that
 //! `ANTITHESIS_SDK_LOCAL_OUTPUT` names, and scripts append the same lines to `$ANTITHESIS_OUTPUT_DIR/sdk.jsonl`.
 
-use seedfast_languages::__private::portable;
+use seedfast_languages::portable;
 use serde_json::{Deserializer, Value};
 
 /// Maximum number of characters of the details that a violation shows.

@@ -17,7 +17,7 @@ use seedfast_boundary::checksum::{xxh3_64, xxh3_64_with_seed};
 use seedfast_boundary::{
     ClusterId, Incarnation, Input, Instant, NodeId, Now, Outbox, Output, PeerSet, Start, TimerId, WallTime,
 };
-use seedfast_languages::__private::starts::BytecodeFormat;
+use seedfast_languages::starts::BytecodeFormat;
 use std::rc::Rc;
 use std::time::Duration;
 

@@ -5,8 +5,8 @@ use super::diagnosis::watch_line;
 use super::operator::composer::STOP_REQUEST;
 use super::{Kernel, ProgramDriver, ReadySign};
 use seedfast_boundary::{ObservationKind, Outbox};
-use seedfast_languages::__private::RuntimeErrors;
-use seedfast_sim::__private::{FailureRecord, NOTICE, VIOLATION};
+use seedfast_languages::RuntimeErrors;
+use seedfast_sim::{FailureRecord, NOTICE, VIOLATION};
 use std::fmt;
 use std::io::Write;
 

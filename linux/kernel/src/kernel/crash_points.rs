@@ -2,9 +2,8 @@
 
 use super::{ClusterProgress, ClusterSettings, NodeSetup, ProgramRole};
 use seedfast_boundary::{ObservationKind, Outbox};
-use seedfast_sim::__private::{AimedCrash, ProgramFault, offer_of};
-use seedfast_sim::Loss;
 use seedfast_sim::deviation::CrashSeverity;
+use seedfast_sim::{AimedCrash, Loss, ProgramFault, offer_of};
 
 /// The state of a node's crash points, which outlasts its crashes.
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use super::{Kernel, ProgramStart};
 use seedfast_boundary::ObservationKind;
-use seedfast_sim::__private::{FailureRecord, KernelNotice};
+use seedfast_sim::{FailureRecord, KernelNotice};
 use std::fmt;
 use std::ops::RangeInclusive;
 

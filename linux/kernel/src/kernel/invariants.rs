@@ -6,7 +6,7 @@ use super::descriptors::ObjectTable;
 use super::processes::{INIT, NodeProcess};
 use crate::kernel::base::ObjectId;
 use seedfast_boundary::invariant;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 impl Kernel {
     #[cold]

@@ -70,8 +70,8 @@ pub use files::{
 pub(crate) use network::NetworkInterface;
 pub use network::{NetworkUse, describe, node_address};
 pub use progress::ClusterProgress;
-pub use seedfast_languages::__private::ProgramStart;
-pub use seedfast_sim::__private::VIOLATION;
+pub use seedfast_languages::ProgramStart;
+pub use seedfast_sim::VIOLATION;
 pub use settings::{
     ClusterSettings, FileSettings, NetworkSettings, NodeLifecycle, NodeSetup, ProgramRole, ReadySign,
     SupervisionPolicy, SupervisionRules,
@@ -101,7 +101,7 @@ struct RunningProgram {
     commands: Vec<operator::NodeCommand>,
     health: operator::HealthProbe,
     /// The shells that get a stop signal when their children have ended, with that signal.
-    signalled_shells: seedfast_sim::__private::BTreeMap<i32, i32>,
+    signalled_shells: seedfast_sim::BTreeMap<i32, i32>,
     /// Whether process 1 has discarded its stop signal, so that the end of the grace period will kill it.
     ignores_stop: bool,
     /// The number of waits for futexes that have begun.

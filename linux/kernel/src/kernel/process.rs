@@ -8,7 +8,7 @@ use super::processes::{ChildChange, ProcessIds};
 use super::{CallResult, Kernel, pseudo};
 use crate::kernel::Caller;
 use libc::*;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The length of a thread's name, with its terminator.
 const NAME: usize = 16;

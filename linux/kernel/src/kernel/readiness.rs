@@ -4,7 +4,7 @@ use super::progress::RunCosts;
 use super::settings::ReadySign;
 use super::{ClusterSettings, Kernel};
 use seedfast_boundary::NodeId;
-use seedfast_sim::__private::KernelNotice;
+use seedfast_sim::KernelNotice;
 use std::rc::Rc;
 
 impl Kernel {

@@ -3,9 +3,8 @@
 use super::network::ArmedReset;
 use super::{Kernel, ProgramRole};
 use seedfast_boundary::NodeId;
-use seedfast_sim::__private::{FaultDescription, FaultExecutor, KernelStrike, KillCause};
-use seedfast_sim::Loss;
 use seedfast_sim::strike::{FileFault, PlannedStrike};
+use seedfast_sim::{FaultDescription, FaultExecutor, KernelStrike, KillCause, Loss};
 
 /// The interval in which a program that is kept down checks whether the faults have ended, in nanoseconds.
 const HOLD_POLL: u64 = 20_000_000;

@@ -5,11 +5,10 @@ use super::operator::FailureCount;
 use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
 use crate::kernel::base::MILLI;
 use crate::platform::{PANICKED, ProgramMain};
-use seedfast_sim::__private::{
-    AimedCrash, FailureRecord, KernelNotice, KillCause, ProgramFault, QuotedLine, SIGNAL_NAMES,
-    received_fault,
+use seedfast_sim::{
+    AimedCrash, FailureRecord, Fault, Formatted, KernelNotice, KillCause, Loss, ProgramFault, QuotedLine,
+    SIGNAL_NAMES, Violation, received_fault,
 };
-use seedfast_sim::{Fault, Formatted, Loss, Violation};
 
 /// The interval in which a program that waits for the heal checks for it.
 const POLL: u64 = 250 * MILLI;

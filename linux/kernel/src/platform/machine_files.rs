@@ -1,7 +1,7 @@
 //! Reads the files of the real machine for the kernels of a job, and records each path for the bundle of a failure.
 
 use super::sys_status::{abandon, exhausted};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use std::cell::RefCell;
 use std::ffi::OsString;
 use std::fs::File;

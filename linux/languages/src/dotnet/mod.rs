@@ -7,7 +7,7 @@ use crate::errors::{ErrorFormat, ErrorReport, class_and_message};
 use crate::frames::{LibraryPaths, OwnedFrame, source_frame};
 use crate::runtimes::{CodeKind, RuntimeHooks};
 use crate::text::begins_with_any;
-use seedfast_sim::__private::ProgramError;
+use seedfast_sim::ProgramError;
 
 const UNHANDLED: &str = "Unhandled exception.";
 

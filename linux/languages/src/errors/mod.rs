@@ -9,7 +9,7 @@ pub(crate) mod watch;
 pub(crate) mod words;
 
 use crate::LANGUAGES;
-use seedfast_sim::__private::{LoggedError, ProgramError};
+use seedfast_sim::{LoggedError, ProgramError};
 use std::ops::Range;
 use watch::{ErrorSeverity, ErrorSign};
 

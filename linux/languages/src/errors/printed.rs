@@ -6,7 +6,7 @@ use super::{ErrorReport, read_at, read_errors};
 use crate::LANGUAGES;
 use crate::frames::{TOP_FRAMES, function_name};
 use crate::text::is_indented;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::FailureRecord;
 
 /// The words of lines such as `fatal error, exiting` or `found 2 problems`, which give no reason.
 const CLOSING_WORDS: &str = "a abort aborting application bye check checks code complete done down due error errors exit \

@@ -4,7 +4,7 @@
 //! and `-> ` precedes each row of the timeline.
 
 use super::{last_error, read_errors};
-use seedfast_sim::__private::ProgramError;
+use seedfast_sim::ProgramError;
 
 fn described(error: &ProgramError) -> String {
     let mut text = format!("=> {} | {} |", error.class, error.message);

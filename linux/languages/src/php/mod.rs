@@ -8,7 +8,7 @@ use crate::errors::watch::{ErrorSeverity, ErrorSign};
 use crate::errors::{ErrorFormat, class_and_message};
 use crate::frames::{FrameOwner, LibraryFile, LibraryPaths, script_frame};
 use crate::text::{before, path_and_line};
-use seedfast_sim::__private::ProgramError;
+use seedfast_sim::ProgramError;
 
 pub(crate) const LANGUAGE: Language = Language {
     errors: ErrorFormat { sign, read_failure, ..ErrorFormat::NONE },

@@ -14,7 +14,7 @@ const DATABASE_PORTS: [u16; 8] = [2379, 3306, 4222, 5432, 5672, 6379, 9092, 2701
 #[macro_export]
 macro_rules! __pattern {
     ($text:literal) => {{
-        use $crate::__private::projects::Regex;
+        use $crate::projects::Regex;
         static COMPILED: std::sync::LazyLock<Regex> =
             std::sync::LazyLock::new(|| Regex::new($text).expect("the pattern is valid"));
         &*COMPILED

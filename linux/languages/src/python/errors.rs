@@ -4,7 +4,7 @@ use crate::errors::watch::{ErrorSeverity, ErrorSign};
 use crate::errors::{ErrorFormat, ErrorReport, class_and_message};
 use crate::frames::{OwnedFrame, script_frame};
 use crate::text::{before, is_indented};
-use seedfast_sim::__private::ProgramError;
+use seedfast_sim::ProgramError;
 
 const HEADING: &str = "Traceback (most recent call last):";
 /// Maximum number of lines from the message of an exception to the traceback of the one that it has caused.

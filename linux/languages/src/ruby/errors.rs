@@ -5,7 +5,7 @@ use crate::errors::watch::{ErrorSeverity, ErrorSign};
 use crate::errors::{ErrorFormat, ErrorReport, class_and_message};
 use crate::frames::{OwnedFrame, script_frame};
 use crate::text::{before, path_and_line};
-use seedfast_sim::__private::ProgramError;
+use seedfast_sim::ProgramError;
 
 /// Maximum number of further lines of a message, in which Ruby highlights the source and suggests names.
 const MAX_MESSAGE_LINES: usize = 6;

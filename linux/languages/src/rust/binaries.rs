@@ -3,7 +3,7 @@
 use crate::starts::ProgramStart;
 use crate::suites::messages::{HookMessage, RunnerVerdict};
 use crate::suites::{ProgramRunner, first_failure, last_place};
-use seedfast_sim::__private::TestEnding;
+use seedfast_sim::TestEnding;
 
 pub(super) struct RustBinary;
 

@@ -5,8 +5,8 @@ use crate::errors::watch::{ErrorSeverity, ErrorSign};
 use crate::errors::{ErrorFormat, ErrorReport, class_and_message};
 use crate::frames::source_frame;
 use crate::text::{is_indented, path_and_line};
-use seedfast_sim::__private::{FailureIdentity, ProgramError};
 use seedfast_sim::explanation::SourceFrame;
+use seedfast_sim::{FailureIdentity, ProgramError};
 
 /// The status with which a program ends after a panic of its main thread.
 const PANICKED: i32 = 101;

@@ -4,7 +4,7 @@
 //! is to exit; to a verdict with the seconds after which the test runs again, or not at all.
 
 use crate::frames::script_frame;
-use seedfast_sim::__private::{ErrorOrigin, ProgramError, TestEnding};
+use seedfast_sim::{ErrorOrigin, ProgramError, TestEnding};
 use serde::{Deserialize, Deserializer};
 
 /// A test that can be selected.

@@ -14,7 +14,7 @@ use crate::errors::printed::PrintedError;
 use crate::starts::ProgramStart;
 use failed_tests::failed_tests;
 use messages::{HookMessage, ListedTest, RunnerVerdict};
-use seedfast_sim::__private::TestEnding;
+use seedfast_sim::TestEnding;
 use std::path::Path;
 
 pub const SHELL: &str = "/bin/sh";

@@ -6,14 +6,15 @@
 use super::RequestSpace;
 use super::blame::{has_shape, symptom};
 use super::survey;
-use seedfast_campaign::__private::{
+use seedfast_campaign::user_error::UserError;
+use seedfast_campaign::{
     ExplorationBounds, JudgedSchedule, KnownTally, NumberedSchedules, RepeatedExploration, RequestCensus,
     RequestSurvey, RunPool, Trial, execute, review_items, test_name,
 };
-use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{PlanKey, RequestDeviation, RequestFault, SuiteTest, TestEnding};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{NoTrace, Scenario, World};
+use seedfast_sim::{
+    NoTrace, PlanKey, RequestDeviation, RequestFault, Scenario, SuiteTest, TestEnding, World,
+};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,15 +5,14 @@ use super::judge::{self, RequestVerdict};
 use super::symptoms::{are_alike, is_of_test};
 use super::{story, traffic};
 use crate::wire::shape::DataAccess;
-use seedfast_campaign::__private::{
+use seedfast_campaign::user_error::UserError;
+use seedfast_campaign::{
     FINDING, FailureKind, RequestGroup, RequestTally, Trial, former_stream_key, mask, short_id, was_unnamed,
 };
-use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{
-    RequestDeviation, RequestFault, RequestLabel, SuiteTest, TestEnding, TestExecution,
-};
 use seedfast_sim::evidence::Doubt;
-use seedfast_sim::{Nanos, Outcome};
+use seedfast_sim::{
+    Nanos, Outcome, RequestDeviation, RequestFault, RequestLabel, SuiteTest, TestEnding, TestExecution,
+};
 use std::collections::BTreeSet;
 
 /// Maximum number of pipelined writes that are tried as the cause of a finding.

@@ -2,12 +2,12 @@
 
 use super::traffic;
 use crate::wire::sessions::{contacts_of, explain_failed_test};
-use seedfast_campaign::__private::{
-    FailedStart, load_scenario_file, run, set_deadline, stretched, without_advice,
-};
 use seedfast_campaign::executor::is_overdue;
-use seedfast_sim::__private::{PlanKey, ServerContacts, SuiteTest, TestEnding, TestExecution};
-use seedfast_sim::{Fault, NoTrace, Plan, RunRequest, Scenario, World};
+use seedfast_campaign::{FailedStart, load_scenario_file, run, set_deadline, stretched, without_advice};
+use seedfast_sim::{
+    Fault, NoTrace, Plan, PlanKey, RunRequest, Scenario, ServerContacts, SuiteTest, TestEnding,
+    TestExecution, World,
+};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

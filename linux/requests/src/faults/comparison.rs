@@ -7,14 +7,13 @@ use super::traffic::{self, SeenRequest};
 use super::{RequestSchedule, RequestSpace};
 use crate::wire::WireProtocol;
 use crate::wire::shape::DataAccess;
-use seedfast_campaign::__private::{Trial, execute};
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::RequestFault::{
-    self, CallerKilled, HeldReply, LostReply, LostRequest, ServerKilled,
-};
-use seedfast_sim::__private::{ErrorOrigin, PlanKey, RepeatMode, TestEnding, TestExecution};
+use seedfast_campaign::{Trial, execute};
+use seedfast_sim::RequestFault::{self, CallerKilled, HeldReply, LostReply, LostRequest, ServerKilled};
 use seedfast_sim::explanation::SourceFrame;
-use seedfast_sim::{Nanos, NoTrace, Outcome, World};
+use seedfast_sim::{
+    ErrorOrigin, Nanos, NoTrace, Outcome, PlanKey, RepeatMode, TestEnding, TestExecution, World,
+};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;

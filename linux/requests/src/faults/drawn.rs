@@ -10,18 +10,18 @@ use super::judge::{self, RequestVerdict};
 use super::survey;
 use super::symptoms::{RunSymptoms, are_alike, library_error, without_words};
 use super::{RequestSchedule, RequestSpace, RunCache, forgo_checkpoints};
-use seedfast_campaign::__private::{
-    ExplorationBounds, FailureKind, PooledRun, RequestSurvey, Trial, before_deadline, run_one, test_name,
-};
-use seedfast_campaign::executor;
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{
-    NO_RECOVERY, PlanKey, RequestFault, RunActivity, SERVER_EXIT, SuiteTest, TestEnding, TestExecution,
+use seedfast_campaign::{
+    ExplorationBounds, FailureKind, PooledRun, RequestSurvey, Trial, before_deadline, executor, run_one,
+    test_name,
 };
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Nanos, Outcome, Scenario, Target, Timed, World};
+use seedfast_sim::{
+    Fault, NO_RECOVERY, Nanos, Outcome, PlanKey, RequestFault, RunActivity, SERVER_EXIT, Scenario, SuiteTest,
+    Target, TestEnding, TestExecution, Timed, World,
+};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

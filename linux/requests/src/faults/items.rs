@@ -3,14 +3,13 @@
 use super::comparison::RunComparison;
 use super::judge::{self, RequestVerdict, ReviewReason};
 use super::symptoms::without_words;
-use seedfast_campaign::__private::{FailureKind, ITEM_MARK, TO_REVIEW, mask, mask_data, template, test_name};
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{
-    ErrorOrigin, FAULT_AT_REQUEST, FailureIdentity, NO_RECOVERY, NO_TIMEOUT, RequestDeviation, RequestLabel,
-    TestEnding, TestExecution,
-};
-use seedfast_sim::Outcome;
+use seedfast_campaign::{FailureKind, ITEM_MARK, TO_REVIEW, mask, mask_data, template, test_name};
 use seedfast_sim::evidence::Doubt;
+use seedfast_sim::{
+    ErrorOrigin, FAULT_AT_REQUEST, FailureIdentity, NO_RECOVERY, NO_TIMEOUT, Outcome, RequestDeviation,
+    RequestLabel, TestEnding, TestExecution,
+};
 
 /// What distinguishes the items that have one reason.
 pub(super) struct ItemIdentity {

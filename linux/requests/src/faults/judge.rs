@@ -6,8 +6,8 @@
 
 use super::comparison::RunComparison;
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::TestEnding::{Busy, Crashed, Hung, Passed, Skipped, TimedOut};
-use seedfast_sim::__private::{ErrorOrigin, FAULT_AT_REQUEST, NO_RECOVERY, NO_TIMEOUT, SERVER_EXIT};
+use seedfast_sim::TestEnding::{Busy, Crashed, Hung, Passed, Skipped, TimedOut};
+use seedfast_sim::{ErrorOrigin, FAULT_AT_REQUEST, NO_RECOVERY, NO_TIMEOUT, SERVER_EXIT};
 
 /// The verdict on one schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,10 +5,10 @@ use super::call_site::RequestSender;
 use super::comparison::{ControlRunner, RunComparison};
 use super::judge;
 use super::symptoms::{RunSymptoms, are_alike};
-use seedfast_campaign::__private::{mask, test_name};
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{NO_RECOVERY, RequestDeviation, RequestLabel, TestEnding};
+use seedfast_campaign::{mask, test_name};
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{NO_RECOVERY, RequestDeviation, RequestLabel, TestEnding};
 use std::collections::BTreeSet;
 
 /// The number of the last requests of a test at which the symptom of an item is sought. There, a failure skips least.

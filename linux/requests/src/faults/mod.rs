@@ -25,14 +25,14 @@ mod symptoms;
 mod traffic;
 
 use comparison::{ControlRunner, RunComparison};
-use seedfast_campaign::__private::{NumberedSchedules, RequestTally, Trial, WorkerThreads};
 use seedfast_campaign::executor::is_overdue;
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{
-    BTreeMap, PlanKey, ProgramFault, RequestDeviation, RequestFault, RequestLabel, RequestPlace,
-};
+use seedfast_campaign::{NumberedSchedules, RequestTally, Trial, WorkerThreads};
 use seedfast_sim::explanation::SourceFrame;
-use seedfast_sim::{Fault, Outcome, Scenario, World};
+use seedfast_sim::{
+    BTreeMap, Fault, Outcome, PlanKey, ProgramFault, RequestDeviation, RequestFault, RequestLabel,
+    RequestPlace, Scenario, World,
+};
 use std::sync::{Arc, Mutex, PoisonError};
 use survey::BaselineRun;
 use symptoms::RunSymptoms;

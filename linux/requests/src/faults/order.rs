@@ -7,9 +7,9 @@ use super::RequestSchedule;
 use super::survey::BaselineRun;
 use super::traffic::SeenRequest;
 use crate::wire::shape::DataAccess;
-use seedfast_campaign::__private::ExplorationBounds;
-use seedfast_sim::__private::{BTreeMap, RequestFault};
+use seedfast_campaign::ExplorationBounds;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeMap, RequestFault};
 
 /// The number of times that a read is tried in one test between the same neighbours. Further ones are polling.
 const POLLS: u64 = 4;

@@ -10,11 +10,10 @@ use super::symptoms::RunSymptoms;
 use crate::wire::shape::{DataAccess, RequestShape};
 use crate::wire::{self, WireProtocol};
 use seedfast_boundary::checksum::xxh3_64_with_seed;
-use seedfast_campaign::__private::{AMQP, MONGODB};
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{Conversation, RequestFault, RequestPlace, RunActivity, TestEnding};
-use seedfast_sim::Nanos;
+use seedfast_campaign::{AMQP, MONGODB};
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{Conversation, Nanos, RequestFault, RequestPlace, RunActivity, TestEnding};
 
 /// The commands of Redis whose effect does not depend on the former value, unless they have one of these options.
 const OVERWRITES: [&str; 12] =
@@ -251,7 +250,7 @@ impl ControlRunner<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedfast_sim::__private::StreamWrite;
+    use seedfast_sim::StreamWrite;
 
     fn state(exchanges: impl Iterator<Item = [Vec<u8>; 2]>) -> Option<u64> {
         let mut conversation = Conversation::default();

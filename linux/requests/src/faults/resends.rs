@@ -8,9 +8,8 @@ use super::symptoms::are_alike;
 use super::traffic::SeenRequest;
 use crate::wire::DataAccess;
 use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::RequestFault::HeldReply;
-use seedfast_sim::__private::TestEnding;
-use seedfast_sim::Nanos;
+use seedfast_sim::RequestFault::HeldReply;
+use seedfast_sim::{Nanos, TestEnding};
 use std::collections::BTreeSet;
 
 /// It is longer than a round trip, and shorter than a timeout.

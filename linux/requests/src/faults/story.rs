@@ -3,8 +3,7 @@
 use super::traffic::SeenRequest;
 use crate::wire::shape::DataAccess;
 use crate::wire::timeline::{StoryMoment, StoryRow, TEXT_WIDTH, aligned, excerpt, letter, reply_text};
-use seedfast_sim::__private::{BTreeMap, BTreeSet, RequestDeviation, RequestFault};
-use seedfast_sim::Nanos;
+use seedfast_sim::{BTreeMap, BTreeSet, Nanos, RequestDeviation, RequestFault};
 
 /// The numbers of requests that are shown before the fault, after it, and at the end of the test.
 const BEFORE: usize = 1;

@@ -4,17 +4,16 @@ use super::remains::BaselineRemains;
 use super::traffic::{self, SeenRequest};
 use super::{RequestSpace, RunCache, order};
 use crate::wire::sessions::explain_failed_test;
-use seedfast_campaign::__private::{
+use seedfast_campaign::executor::is_overdue;
+use seedfast_campaign::user_error::UserError;
+use seedfast_campaign::{
     Census, CensusLevel, REPEATABLE, RequestCensus, RequestSurvey, RunPool, TOO_LONG, clipped, execute, mask,
     set_deadline, short_id, stretched, test_name, without_advice,
 };
-use seedfast_campaign::executor::is_overdue;
-use seedfast_campaign::user_error::UserError;
-use seedfast_sim::__private::{PlanKey, RepeatMode, SuiteTest, TestEnding, TestExecution};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Fault, NoTrace, Plan, World};
+use seedfast_sim::{Fault, NoTrace, Plan, PlanKey, RepeatMode, SuiteTest, TestEnding, TestExecution, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Instant;

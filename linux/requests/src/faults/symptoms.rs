@@ -7,12 +7,11 @@ use super::survey::BaselineRun;
 use super::traffic::{self, SeenRequest};
 use crate::wire::WireProtocol;
 use crate::wire::shape::DataAccess;
-use seedfast_sim::__private::{
-    Conversation, ErrorOrigin, FAULT_AT_REQUEST, FailureRecord, NO_RECOVERY, NO_TIMEOUT, RequestFault,
-    RequestPlace, RunActivity, SERVER_EXIT, TestEnding, TestExecution, TestRepeat,
-};
 use seedfast_sim::explanation::SourceFrame;
-use seedfast_sim::{Nanos, Outcome};
+use seedfast_sim::{
+    Conversation, ErrorOrigin, FAULT_AT_REQUEST, FailureRecord, NO_RECOVERY, NO_TIMEOUT, Nanos, Outcome,
+    RequestFault, RequestPlace, RunActivity, SERVER_EXIT, TestEnding, TestExecution, TestRepeat,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What one run shows by itself.

@@ -6,9 +6,8 @@ use crate::wire::{
     self, ExchangeTraits, ScriptNames, TrafficDecoder, TypedRequest, WireExchange, WireMessage, WireProtocol,
     printable,
 };
-use seedfast_sim::__private::{Conversation, RequestPlace, StreamWrite};
-use seedfast_sim::Nanos;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{Conversation, Nanos, RequestPlace, StreamWrite};
 
 /// A request, or a pipeline of requests that the caller has sent in one write.
 pub(super) struct SeenRequest {

@@ -4,7 +4,7 @@ use super::compression::decompressed;
 use super::protobuf;
 use super::request::TypedRequest;
 use super::text::{as_text, escaped};
-use seedfast_campaign::__private::is_secret_header;
+use seedfast_campaign::is_secret_header;
 
 /// The beginnings of the names of the fields that say nothing about one request, or are shown in another form.
 const OMITTED_FIELDS: &str = ": accept access-control allow authorization cache-control connection content- cookie \

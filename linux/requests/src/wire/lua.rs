@@ -1,6 +1,6 @@
 //! Shortens the scripts that clients send to Redis, so that a request shows its keys and arguments.
 
-use seedfast_campaign::__private::mask_data;
+use seedfast_campaign::mask_data;
 
 /// Maximum number of bytes that are shown of a script.
 const LONGEST: usize = 120;

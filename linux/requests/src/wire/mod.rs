@@ -32,7 +32,7 @@ use std::ops::Range;
 
 pub(crate) use request::TypedRequest;
 pub(crate) use scripts::ScriptNames;
-pub(crate) use seedfast_campaign::__private::traffic::*;
+pub(crate) use seedfast_campaign::traffic::*;
 
 /// An exchange with all that a decoder has understood of its request.
 pub(crate) type WireExchange = TrafficExchange<TypedRequest>;

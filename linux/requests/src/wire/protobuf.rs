@@ -2,7 +2,7 @@
 
 use super::WireCursor;
 use super::text::{as_text, bounded, escaped, float};
-use seedfast_campaign::__private::mask_data;
+use seedfast_campaign::mask_data;
 
 /// Maximum depth of nested messages. A deeper one is shown as bytes.
 const DEEPEST: usize = 12;

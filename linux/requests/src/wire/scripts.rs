@@ -2,8 +2,8 @@
 
 use super::text::escaped;
 use super::{TrafficDecoder, TrafficExchange, WireExchange, WireProtocol};
-use seedfast_campaign::__private::{clipped, mask_data};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_campaign::{clipped, mask_data};
+use seedfast_sim::BTreeMap;
 
 /// Maximum number of characters of a name.
 const MAX_NAME: usize = 48;

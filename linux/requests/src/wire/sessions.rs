@@ -1,8 +1,8 @@
 //! Summarises connections for the explanation of a start that fails: their protocols, and what a database lacks.
 
 use super::{WireCursor, WireProtocol, decode};
-use seedfast_campaign::__private::{clipped, mask};
-use seedfast_sim::__private::{Conversation, MissingObject, RunActivity, ServerContacts, ServerSession};
+use seedfast_campaign::{clipped, mask};
+use seedfast_sim::{Conversation, MissingObject, RunActivity, ServerContacts, ServerSession};
 
 /// Maximum number of characters of a test's error, where the problems of its run follow.
 const ERROR_WIDTH: usize = 200;

@@ -4,7 +4,7 @@
 
 pub(crate) use super::request::DataAccess;
 use super::request::{RequestSubject, TypedRequest};
-use seedfast_campaign::__private::{mask_data, template};
+use seedfast_campaign::{mask_data, template};
 
 /// Maximum number of characters of a key, a table or a path.
 const LONGEST_SUBJECT: usize = 60;

@@ -2,7 +2,7 @@
 
 use super::request::{RequestSubject, TypedRequest};
 use super::text::{LONGEST_TEXT, bounded, escaped};
-use seedfast_campaign::__private::mask_data;
+use seedfast_campaign::mask_data;
 use seedfast_campaign::text::count;
 
 /// The text of a login, without the user and the password.

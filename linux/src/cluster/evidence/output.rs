@@ -1,9 +1,9 @@
 //! The last lines of a program, and the part of them that explains its failure.
 
-use seedfast_languages::__private::PrintedError;
-use seedfast_languages::__private::suites::failed_tests::failed_tests;
-use seedfast_languages::__private::suites::results::begins_failure;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_languages::PrintedError;
+use seedfast_languages::suites::failed_tests::failed_tests;
+use seedfast_languages::suites::results::begins_failure;
+use seedfast_sim::FailureRecord;
 
 /// The number of bytes that are kept at least: of a test, and of another program.
 const TEST_BYTES: usize = 256 << 10;

@@ -4,11 +4,10 @@ use super::output::OutputTail;
 use crate::cluster::ProgramSpec;
 use crate::kernel::{NetworkUse, ProgramRole, ReadySign};
 use crate::platform::ProgramMain;
-use seedfast_languages::__private::suites::results::RunnerResults;
-use seedfast_languages::__private::{PrintedError, RuntimeErrors};
-use seedfast_sim::__private::{FailureRecord, KernelNotice, KillCause, QuotedLine};
-use seedfast_sim::Nanos;
+use seedfast_languages::suites::results::RunnerResults;
+use seedfast_languages::{PrintedError, RuntimeErrors};
 use seedfast_sim::evidence::{Doubt, SubjectEvidence};
+use seedfast_sim::{FailureRecord, KernelNotice, KillCause, Nanos, QuotedLine};
 use std::ops::Range;
 
 /// The ends of a program that `timeout` or a broken connection has stopped.

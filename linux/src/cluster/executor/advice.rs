@@ -3,12 +3,11 @@
 use crate::cluster::Cluster;
 use crate::cluster::judges::remedies::{DISK_ERRORS, POWER_LOSSES};
 use crate::job::messages::JobRequest;
-use seedfast_campaign::__private::{extra_run, is_same_kind};
-use seedfast_sim::__private::{FaultDescription, NodeOutage, ProgramFault};
+use seedfast_campaign::{extra_run, is_same_kind};
 use seedfast_sim::deviation::CrashSeverity;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::strike::{FileFault, StrikeEffect};
-use seedfast_sim::{Fault, Loss, NoTrace, Plan};
+use seedfast_sim::{Fault, FaultDescription, Loss, NoTrace, NodeOutage, Plan, ProgramFault};
 
 fn is_disk_error(fault: &Fault) -> bool {
     match fault {

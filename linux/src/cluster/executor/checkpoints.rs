@@ -31,9 +31,10 @@ use crate::platform::leave_nodes;
 use crate::platform::sys_status::{OrExhausted, job_status};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_campaign::execute::refusing_on_panic;
-use seedfast_sim::__private::{PlanKey, ProgramFault, RequestDeviation, begin_booted, run_before};
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Nanos, RunRequest, World};
+use seedfast_sim::{
+    Nanos, PlanKey, ProgramFault, RequestDeviation, RunRequest, World, begin_booted, run_before,
+};
 use std::ops::ControlFlow;
 use std::sync::LazyLock;
 

@@ -17,14 +17,12 @@ use crate::cluster::plan::switches;
 use crate::job::messages::{DiagnosisRequest, JobQuery, JobRequest, JobResponse, RunControl};
 use crate::kernel::file_system::remark_on_ext4;
 use seedfast_boundary::Instant;
-use seedfast_campaign::__private::is_repetition;
-use seedfast_campaign::{CoreFiles, executor};
-use seedfast_sim::__private::SuiteTest;
+use seedfast_campaign::{CoreFiles, executor, is_repetition};
 use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest, SourceFrame};
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest};
+use seedfast_sim::{Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, SuiteTest};
 use std::sync::PoisonError;
 
 impl Cluster {

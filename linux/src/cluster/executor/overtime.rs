@@ -14,10 +14,9 @@ use seedfast_campaign::duration::human;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::environment::calm_disk;
-use seedfast_sim::__private::PlanKey;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Fault, Nanos, Network, Plan};
+use seedfast_sim::{Fault, Nanos, Network, Plan, PlanKey};
 
 /// The time by which the run without faults may exceed the usual end.
 const LONGEST_OVERTIME: Nanos = 600 * SECOND;

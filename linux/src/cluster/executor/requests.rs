@@ -6,12 +6,11 @@
 use crate::cluster::Cluster;
 use crate::job::messages::{JobQuery, JobRequest};
 use crate::kernel::{Kernel, ProgramRole};
-use seedfast_sim::__private::{
-    Conversation, FAULT_AT_REQUEST, FailureIdentity, FailureRecord, NO_RECOVERY, NO_TIMEOUT, PlanKey,
-    RequestDeviation, RequestFault, RunActivity, SERVER_EXIT, TestEnding, TestExecution,
-};
 use seedfast_sim::explanation::SourceFrame;
-use seedfast_sim::{Plan, Scenario};
+use seedfast_sim::{
+    Conversation, FAULT_AT_REQUEST, FailureIdentity, FailureRecord, NO_RECOVERY, NO_TIMEOUT, Plan, PlanKey,
+    RequestDeviation, RequestFault, RunActivity, SERVER_EXIT, Scenario, TestEnding, TestExecution,
+};
 use std::cell::RefCell;
 use std::rc::Rc;
 

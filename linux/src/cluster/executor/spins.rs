@@ -6,9 +6,8 @@
 use crate::cluster::Cluster;
 use crate::job::messages::{JobRequest, JobResponse};
 use crate::kernel::settings::switches::CountingLoop;
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::Plan;
 use seedfast_sim::trace::{Memory, TraceSink};
+use seedfast_sim::{BTreeMap, Plan};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 

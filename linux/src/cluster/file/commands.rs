@@ -3,7 +3,7 @@
 use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
 use crate::cluster::shell_words;
-use seedfast_campaign::__private::decode;
+use seedfast_campaign::decode;
 use seedfast_campaign::scenario_files::ScenarioSource;
 use std::path::Path;
 

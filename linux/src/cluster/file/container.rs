@@ -10,7 +10,7 @@ use crate::cluster::spec::volumes::VolumeName;
 use crate::platform::ProgramMain;
 use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::image::ImageReference;
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 
 /// Applies these keys to the program that was added last.
 pub(super) fn apply(

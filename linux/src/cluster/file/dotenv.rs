@@ -3,7 +3,7 @@
 //! Compose, `docker --env-file`, shells and the libraries of each language disagree on where a value ends, on quotes, on
 //! escapes, on `$`, and on which of two definitions counts. So this tries each choice with each other.
 
-use seedfast_campaign::__private::is_secret_name;
+use seedfast_campaign::is_secret_name;
 use seedfast_containers::compose::values_of_env_file;
 
 const QUOTES: [char; 3] = ['"', '\'', '`'];

@@ -4,7 +4,7 @@ use super::programs::{plain, read, unreadable};
 use super::projects::is_installed;
 use super::values::{ParseResult, TomlEntry, in_order};
 use crate::platform::FileOrigin;
-use seedfast_campaign::__private::decode;
+use seedfast_campaign::decode;
 use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::join_path;
 use seedfast_sim::sorting::SharedSort;

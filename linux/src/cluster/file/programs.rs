@@ -7,7 +7,7 @@ use super::values::{Mistake, ParseResult, TomlEntry};
 use super::{container, host_names, projects};
 use crate::Cluster;
 use crate::kernel::ProgramRole;
-use seedfast_campaign::__private::decode;
+use seedfast_campaign::decode;
 use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::ScenarioSource;
 

@@ -7,13 +7,15 @@ use super::keys::keys_of;
 use super::values::{ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::plan::nanos;
-use seedfast_campaign::__private::{FaultWording, TimeUnit, exact_down_to, without_units};
 use seedfast_campaign::duration::parse_duration;
+use seedfast_campaign::{FaultWording, TimeUnit, exact_down_to, without_units};
 use seedfast_harness::sampler::environment::calm_disk;
-use seedfast_sim::__private::{CommandReceiver, PlanKey, PlanNumbers, is_effect_name, upgrade_faults};
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Network, Plan, Scenario, Schedule, Timed};
+use seedfast_sim::{
+    CommandReceiver, Fault, Nanos, Network, Plan, PlanKey, PlanNumbers, Scenario, Schedule, Timed,
+    is_effect_name, upgrade_faults,
+};
 use serde_json::{Map, Value, json};
 use toml::de::DeValue;
 

@@ -3,10 +3,10 @@
 use super::files::{REPOSITORIES, VOLATILE};
 use super::projects::is_installed;
 use crate::Cluster;
-use seedfast_campaign::__private::decode_leniently;
+use seedfast_campaign::decode_leniently;
 use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::join_path;
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use std::collections::VecDeque;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

@@ -10,8 +10,8 @@ use crate::cluster::suites::{JUNIT, compiled};
 use crate::kernel::ProgramRole;
 use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::ScenarioSource;
-use seedfast_languages::__private::suites::compiled::CompiledBinary;
-use seedfast_languages::__private::suites::runner_names;
+use seedfast_languages::suites::compiled::CompiledBinary;
+use seedfast_languages::suites::runner_names;
 
 const EXAMPLE: &str = "[suite.NAME]";
 

@@ -1,7 +1,7 @@
 //! The values of a TOML document with their places, so that every mistake has a line.
 
 use super::keys::keys_of;
-use seedfast_boundary::__private::parse_size;
+use seedfast_boundary::parse_size;
 use seedfast_campaign::duration::parse_duration;
 use seedfast_campaign::text::nearest;
 use seedfast_sim::sorting::SharedSort;

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterProgress, antithesis};
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use std::collections::BTreeSet;
 

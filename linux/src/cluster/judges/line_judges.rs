@@ -6,12 +6,11 @@ use crate::cluster::judges::judge_programs::RunTranscript;
 use crate::cluster::run::early_end::EarlyEnd;
 use crate::kernel::{ClusterProgress, ProgramRole};
 use crate::platform::leave_nodes;
-use seedfast_harness::__private::{judged_log, line_failures};
 use seedfast_harness::judges::{LogJudge, LogLine};
 use seedfast_harness::printed::PrintedHistory;
-use seedfast_sim::__private::{FailureRecord, KernelNotice, NOTICE};
-use seedfast_sim::Seen;
+use seedfast_harness::{judged_log, line_failures};
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureRecord, KernelNotice, NOTICE, Seen};
 
 pub(crate) struct LineJudges {
     /// `None` if the cluster has no rules, so that no line has to be kept.

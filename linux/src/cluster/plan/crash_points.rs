@@ -6,9 +6,8 @@
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::ProgramFault;
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::{Fault, Plan};
+use seedfast_sim::{Fault, Plan, ProgramFault};
 
 impl Cluster {
     /// Returns the scope around a plan, whose drawn signals and kills it leaves out too.

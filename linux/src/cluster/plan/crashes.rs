@@ -6,10 +6,9 @@ use crate::kernel::file_system::{CrashRules, FileSystem};
 use crate::platform::ProgramMain;
 use seedfast_harness::rules::FaultShape;
 use seedfast_harness::sampler::{Draw, Draws};
-use seedfast_sim::__private::{AimedCrash, BTreeMap, ProgramFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Fault, Loss, Schedule, Target, Timed};
+use seedfast_sim::{AimedCrash, BTreeMap, Fault, Loss, ProgramFault, Schedule, Target, Timed};
 use std::process::Termination;
 
 /// The share of the seeds in which the files of the first boot are not durable when the faults begin.

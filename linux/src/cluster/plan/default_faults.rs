@@ -6,13 +6,13 @@ use crate::cluster::plan::nanos;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::ProgramRole;
 use crate::platform::ProgramMain;
-use seedfast_harness::__private::{
-    RuleSurface, SEED_CYCLE, add_rolling_outage, default_strike, default_targets, demands_lines, is_quiet,
-    replica_cut,
-};
 use seedfast_harness::rules::{FaultShape, HostKind};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draw, Draws, SECOND};
+use seedfast_harness::{
+    RuleSurface, SEED_CYCLE, add_rolling_outage, default_strike, default_targets, demands_lines, is_quiet,
+    replica_cut,
+};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{Fault, Nanos, Schedule, Timed};

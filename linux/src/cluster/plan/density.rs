@@ -6,13 +6,13 @@
 use crate::cluster::Cluster;
 use crate::cluster::plan::crashes::loss_of;
 use crate::platform::ProgramMain;
-use seedfast_harness::__private::{RuleSurface, SEED_CYCLE, default_strike, default_targets, is_quiet};
 use seedfast_harness::rules::FaultShape::{
     self, Isolation, Kill, KillInWrite, Minority, Pause, PowerLoss, PowerLossInWrite,
 };
 use seedfast_harness::rules::HostKind;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
+use seedfast_harness::{RuleSurface, SEED_CYCLE, default_strike, default_targets, is_quiet};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Fault, Network, Schedule, Target, Timed};

@@ -26,9 +26,8 @@ use crate::kernel::{
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
-use seedfast_sim::__private::{PlanKey, PlanNumbers};
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::{KnownFailures, Nanos, Plan, PlanExecutor, Probe, Scenario, Scene};
+use seedfast_sim::{KnownFailures, Nanos, Plan, PlanExecutor, PlanKey, PlanNumbers, Probe, Scenario, Scene};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::{Arc, PoisonError};

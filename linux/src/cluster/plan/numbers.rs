@@ -3,9 +3,8 @@
 use super::instances_key;
 use crate::cluster::Cluster;
 use crate::kernel::settings::switches::REACHES_WAKES;
-use seedfast_sim::__private::{PlanKey, PlanNumbers};
-use seedfast_sim::Plan;
 use seedfast_sim::sorting::CollectTree;
+use seedfast_sim::{Plan, PlanKey, PlanNumbers};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 

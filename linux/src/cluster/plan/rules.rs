@@ -10,14 +10,16 @@ use crate::kernel::strikes::names_file;
 use crate::kernel::{ClusterProgress, NodeSetup, ProgramEvent, ProgramRole};
 use crate::platform::leave_nodes;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
-use seedfast_harness::__private::{RuleSurface, add_rule_evidence, strike_tracker};
 use seedfast_harness::judges::LogLine;
 use seedfast_harness::rules::{FaultHost, FaultRole, FaultRule, HostKind, StrikeTracker};
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::{AwaitedEvent, FaultDescription, KernelNotice, NOTICE, ProgramFault};
+use seedfast_harness::{RuleSurface, add_rule_evidence, strike_tracker};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Seen};
+use seedfast_sim::{
+    AwaitedEvent, Fault, FaultDescription, KernelNotice, NOTICE, Nanos, ProgramFault, Scenario, Schedule,
+    Seen,
+};
 use std::collections::BTreeMap;
 
 impl Cluster {

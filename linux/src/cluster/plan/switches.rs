@@ -4,8 +4,7 @@ use crate::cluster::Cluster;
 use crate::kernel::settings::crashes::CrashPointPlan;
 use crate::kernel::settings::switches::{REACHES_WAKES, SwitchPlan};
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::__private::{CommandReceiver, PlanKey, ProgramFault, command_mistake};
-use seedfast_sim::{Plan, Target, Timed};
+use seedfast_sim::{CommandReceiver, Plan, PlanKey, ProgramFault, Target, Timed, command_mistake};
 use std::borrow::Cow;
 
 const PERCENTS: [u64; 6] = [0, 25, 35, 50, 70, 100];

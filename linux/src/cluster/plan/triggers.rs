@@ -1,8 +1,8 @@
 //! Selects the seeds of executables whose default faults are triggers (`harness/src/rules/programs.rs`).
 
 use crate::cluster::{Cluster, ProgramSpec};
-use seedfast_harness::__private::{RuleSurface, SEED_CYCLE, triggered_schedule};
 use seedfast_harness::sampler::Draws;
+use seedfast_harness::{RuleSurface, SEED_CYCLE, triggered_schedule};
 use seedfast_sim::Schedule;
 
 /// The places of these seeds within two cycles. The first cycle has none, so that it has all other kinds of plans.

@@ -5,8 +5,7 @@ use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::container::NodeContainer;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, WORKING_DIRECTORY};
 use crate::platform::ProgramMain;
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::Plan;
+use seedfast_sim::{Plan, PlanKey};
 use std::collections::BTreeMap;
 
 impl Cluster {

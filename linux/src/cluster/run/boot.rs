@@ -15,9 +15,11 @@ use crate::platform::{ProgramMain, leave_nodes};
 use seedfast_boundary::Instant;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::{PlanKey, begin_boot, continue_boot, wake_all_nodes};
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{Fault, Nanos, Network, Plan, RunRequest, Schedule, Target, Timed, World};
+use seedfast_sim::{
+    Fault, Nanos, Network, Plan, PlanKey, RunRequest, Schedule, Target, Timed, World, begin_boot,
+    continue_boot, wake_all_nodes,
+};
 
 pub(crate) const BOOT_SEED: u64 = 0;
 

@@ -6,9 +6,8 @@
 use crate::cluster::run::explain::nodes_up;
 use crate::kernel::{ExportedFile, ExportedKind, Kernel};
 use crate::platform::{in_kernel, leave_nodes, machine_files};
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::RunOutput;
 use seedfast_sim::explanation::{CopiedFiles, Explanation, FileCopyRequest, ProgramSnapshot};
+use seedfast_sim::{BTreeMap, RunOutput};
 use std::cell::RefCell;
 use std::fs::{self, DirBuilder, File};
 use std::io;

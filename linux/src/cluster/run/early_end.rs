@@ -3,9 +3,9 @@
 //! They only permit the end. The scene still waits for clients, open deadlines and the judges of the final lines.
 
 use crate::cluster::Cluster;
-use seedfast_campaign::__private::add_note;
-use seedfast_harness::__private::selects_line;
+use seedfast_campaign::add_note;
 use seedfast_harness::judges::{LineSelector, RunLog};
+use seedfast_harness::selects_line;
 use seedfast_sim::evidence::Evidence;
 use std::sync::Arc;
 

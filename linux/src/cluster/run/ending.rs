@@ -5,10 +5,9 @@
 
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;
-use seedfast_harness::__private::demands_lines;
+use seedfast_harness::demands_lines;
 use seedfast_harness::sampler::Draws;
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::Plan;
+use seedfast_sim::{Plan, PlanKey};
 use std::cell::Cell;
 
 /// The line that ends an epilogue early. The world asks a scene whether it is done only after an observation.

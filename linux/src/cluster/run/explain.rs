@@ -5,14 +5,13 @@ use crate::kernel::diagnosis::{HangAnalysis, LOSES_POWER, analyse_hang, waiting_
 use crate::kernel::progress::TestKind;
 use crate::kernel::{ClusterProgress, Kernel};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_languages::__private::read_errors;
-use seedfast_sim::__private::{FailureClass, FailureRecord};
-use seedfast_sim::RunOutput;
+use seedfast_languages::read_errors;
 use seedfast_sim::explanation::{
     ActionKind, ActionVerb, Explanation, ProgramAction, ProgramSnapshot, StopPoint,
 };
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::trace::{Actor, EventKind, TraceReader, TurnCause};
+use seedfast_sim::{FailureClass, FailureRecord, RunOutput};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;

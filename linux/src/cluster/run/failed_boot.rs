@@ -9,14 +9,13 @@ use crate::job::messages::{BootFailure, JobMessage};
 use crate::platform::executable::sys_process::go_home;
 use crate::platform::leave_nodes;
 use seedfast_boundary::{Instant, ObservationKind};
-use seedfast_campaign::__private::FailedStart;
-use seedfast_requests::__private::session_of;
-use seedfast_sim::__private::{
-    FailureClass, FailureRecord, NOTICE, ServerContacts, begin_boot, continue_boot,
-};
+use seedfast_campaign::FailedStart;
+use seedfast_requests::session_of;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::{Actor, EventKind, Memory, TraceReader, TraceSink};
-use seedfast_sim::{Plan, RunRequest, World};
+use seedfast_sim::{
+    FailureClass, FailureRecord, NOTICE, Plan, RunRequest, ServerContacts, World, begin_boot, continue_boot,
+};
 use std::borrow::Cow;
 
 /// The violations that show that a program does not start. Those of judges and limits are findings instead.

@@ -7,11 +7,10 @@ use crate::cluster::run::scene::ProgramScene;
 use crate::kernel::ProgramEvent;
 use crate::platform::leave_nodes;
 use seedfast_boundary::{DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
-use seedfast_sim::__private::{FailureRecord, LinkHealth};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Progress, Scenario, Scene, Seen,
-    Violation,
+    ClientId, ClientInput, ClientOutbox, Damage, DamageKind, FailureRecord, Formatted, LinkHealth, Progress,
+    Scenario, Scene, Seen, Violation,
 };
 use std::collections::BTreeMap;
 

@@ -25,11 +25,13 @@ use seedfast_boundary::{
 };
 use seedfast_harness::judges::LogJudge;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{FailureRecord, FaultDescription, FaultExecutor, LinkHealth};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Damage, Fault, Formatted, Nanos, Plan, Progress, Scene, Seen, Violation};
+use seedfast_sim::{
+    Damage, FailureRecord, Fault, FaultDescription, FaultExecutor, Formatted, LinkHealth, Nanos, Plan,
+    Progress, Scene, Seen, Violation,
+};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -4,8 +4,7 @@ use crate::cluster::plan::damage::has_damage;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::DiskSetup;
 use crate::platform::{FileContents, FileOrigin, PAGE};
-use seedfast_sim::__private::PlanKey;
-use seedfast_sim::Plan;
+use seedfast_sim::{Plan, PlanKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -23,7 +23,7 @@ pub(crate) struct ExecutableSettings {
     pub(crate) moved_paths: Vec<VisiblePath>,
     pub(crate) image_archives: Vec<PathBuf>,
     #[cfg(feature = "cluster-file")]
-    pub(crate) open_archives: seedfast_containers::__private::OpenArchives,
+    pub(crate) open_archives: seedfast_containers::OpenArchives,
     /// The relative machine paths of a cluster file, on a node and on the machine, which each program mounts.
     #[cfg(feature = "cluster-file")]
     pub(crate) project_paths: Vec<(String, String)>,

@@ -6,7 +6,7 @@ use crate::kernel::operator::composer::TEMPLATES;
 use crate::kernel::{NodeLifecycle, ProgramRole, ReadySign, SupervisionPolicy};
 use crate::platform::{Launch, ProgramMain};
 use crate::{RestartPolicy, StartCondition};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::strike::OperatorAction;
 use std::process::Termination;
 use std::rc::Rc;
@@ -24,7 +24,7 @@ pub(crate) struct LifecycleSpec {
 /// Returns the number of a signal such as `SIGINT`, `int`, `2` or `SIGRTMIN+3`.
 #[cfg(feature = "cluster-file")]
 pub(crate) fn signal_number(text: &str) -> Option<i32> {
-    use seedfast_sim::__private::SIGNAL_NAMES;
+    use seedfast_sim::SIGNAL_NAMES;
     let text = text.trim().to_uppercase();
     let name = text.strip_prefix("SIG").unwrap_or(&text);
     let real_time = [("RTMIN", 34), ("RTMAX", 64)].into_iter().find_map(|(end, number)| {

@@ -4,8 +4,7 @@ use crate::Cluster;
 use crate::kernel::NetworkSettings;
 use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_sim::__private::{ProgramFault, RequestDeviation, RequestFault, RequestPlace};
-use seedfast_sim::{Nanos, Schedule};
+use seedfast_sim::{Nanos, ProgramFault, RequestDeviation, RequestFault, RequestPlace, Schedule};
 
 const LONGEST_HOLD: Nanos = 366 * 86_400 * SECOND;
 

@@ -13,10 +13,9 @@ use crate::kernel::settings::ReadinessRules;
 use crate::kernel::{NodeSetup, ProgramRole, ReadySign};
 use crate::{HealthCheck, StartCondition};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::PlanKey;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{PlanExecutor, RunRequest, Scenario};
+use seedfast_sim::{PlanExecutor, PlanKey, RunRequest, Scenario};
 use std::sync::PoisonError;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::container::{MountSource, NodeMount, SharedMount, VolumeOrigin};
 use libc::S_IFDIR;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 /// What identifies the files of a mount. Two mounts share files if the path of one begins with that of the other.

@@ -3,7 +3,7 @@
 //! An alias is the masked name, and the test's position among those that fit it. So a run resolves it without having to
 //! mask the same values.
 
-use seedfast_campaign::__private::mask;
+use seedfast_campaign::mask;
 
 const MASK: &str = "***";
 const POSITION: &str = " #";

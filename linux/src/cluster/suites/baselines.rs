@@ -10,18 +10,17 @@ use crate::cluster::plan::nanos;
 use crate::cluster::run::boot::BOOT_SEED;
 use crate::kernel::ProgramRole;
 use seedfast_campaign::executor::is_overdue;
-use seedfast_harness::__private::RuleSurface;
+use seedfast_harness::RuleSurface;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::{Draw, Draws, MICRO};
-use seedfast_languages::__private::suites::is_go_suite;
-use seedfast_requests::__private::explain_failed_test;
-use seedfast_sim::__private::{PlanKey, PlanNumbers, RepeatMode, SuiteTest, TestEnding, TestExecution};
+use seedfast_languages::suites::is_go_suite;
+use seedfast_requests::explain_failed_test;
 use seedfast_sim::evidence::Doubt;
-use seedfast_sim::scope::DeviationKind;
-use seedfast_sim::scope::ExplorationScope;
+use seedfast_sim::scope::{DeviationKind, ExplorationScope};
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{
-    Fault, Nanos, Network, Outcome, Plan, PlanExecutor, RunRequest, Scenario, Schedule, Timed,
+    Fault, Nanos, Network, Outcome, Plan, PlanExecutor, PlanKey, PlanNumbers, RepeatMode, RunRequest,
+    Scenario, Schedule, SuiteTest, TestEnding, TestExecution, Timed,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

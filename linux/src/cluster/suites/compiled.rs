@@ -5,9 +5,9 @@ use super::script_index;
 use crate::cluster::Cluster;
 use crate::cluster::shell_words::split;
 use crate::platform::ProgramMain;
-use seedfast_campaign::__private::StatusEntry;
-use seedfast_languages::__private::suites::HOOKS_DIRECTORY;
-use seedfast_languages::__private::suites::compiled::{CompiledBinary, CompilerCall};
+use seedfast_campaign::StatusEntry;
+use seedfast_languages::suites::HOOKS_DIRECTORY;
+use seedfast_languages::suites::compiled::{CompiledBinary, CompilerCall};
 use std::path::Path;
 
 /// Finds the call of a compiler in a command, which may be a list of simple commands for a shell.

@@ -6,12 +6,11 @@ use super::{SuiteSpec, aliases, junit};
 use crate::kernel::{DrivenProgram, ProgramDriver, ProgramStart};
 use seedfast_campaign::duration::human;
 use seedfast_harness::sampler::{MILLI, SECOND};
-use seedfast_languages::__private::suites::messages::{HookMessage, ListedTest, RunnerVerdict};
-use seedfast_languages::__private::suites::{
+use seedfast_languages::suites::messages::{HookMessage, ListedTest, RunnerVerdict};
+use seedfast_languages::suites::{
     HOOKS_DIRECTORY, RunnerHooks, binary_message, crash, is_go_suite, is_method, started_subtest,
 };
-use seedfast_sim::__private::{ProgramError, RepeatMode, SuiteTest, TestEnding, TestExecution};
-use seedfast_sim::Nanos;
+use seedfast_sim::{Nanos, ProgramError, RepeatMode, SuiteTest, TestEnding, TestExecution};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! The verdicts of a runner that writes JUnit XML, and the arguments that select one of its tests.
 
-use seedfast_languages::__private::suites::messages::RunnerVerdict;
-use seedfast_sim::__private::TestEnding;
+use seedfast_languages::suites::messages::RunnerVerdict;
+use seedfast_sim::TestEnding;
 
 /// What stands between the class and the name of a test.
 const SEPARATOR: &str = " > ";
@@ -155,7 +155,7 @@ fn case(test: roxmltree::Node<'_, '_>) -> ReportedCase {
         verdict.error =
             joined([Some(class).filter(|class| !message.starts_with(class)), Some(message)], ": ");
         let stack: Vec<_> = result.text().unwrap_or_default().lines().collect();
-        let mut exception = seedfast_languages::__private::last_error(&stack).unwrap_or_default();
+        let mut exception = seedfast_languages::last_error(&stack).unwrap_or_default();
         class.clone_into(&mut exception.class);
         verdict.line = match exception.own_frame() {
             Some(frame) => frame.place.clone(),

@@ -25,10 +25,9 @@ use crate::platform::{Launch, ProgramMain};
 use driver::{SuiteSelection, SuiteState};
 use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::generic::FaultFamily;
-use seedfast_languages::__private::suites::compiled::TestCompiler;
-use seedfast_languages::__private::suites::{HOOKS_DIRECTORY, SHELL, hook_files};
-use seedfast_sim::__private::{PlanKey, SuiteTest};
-use seedfast_sim::{Fault, Nanos, Plan};
+use seedfast_languages::suites::compiled::TestCompiler;
+use seedfast_languages::suites::{HOOKS_DIRECTORY, SHELL, hook_files};
+use seedfast_sim::{Fault, Nanos, Plan, PlanKey, SuiteTest};
 use std::rc::Rc;
 use std::time::Duration;
 

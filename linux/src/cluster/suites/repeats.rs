@@ -3,8 +3,7 @@
 use super::driver::{SuiteDriver, SuiteSelection};
 use super::verdicts::EndedTest;
 use seedfast_harness::sampler::SECOND;
-use seedfast_sim::__private::{PlanKey, RepeatMode, TestEnding, TestRepeat};
-use seedfast_sim::{Nanos, Plan};
+use seedfast_sim::{Nanos, Plan, PlanKey, RepeatMode, TestEnding, TestRepeat};
 
 /// The pauses before the first repeats, which allow for a restart and a backoff. The last pause waits out leases.
 const SHORT_PAUSES: [Nanos; 2] = [SECOND / 2, 15 * SECOND];

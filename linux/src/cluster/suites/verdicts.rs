@@ -4,11 +4,11 @@
 
 use super::driver::SuiteDriver;
 use crate::kernel::ClusterProgress;
-use seedfast_languages::__private::PrintedError;
-use seedfast_sim::__private::{
+use seedfast_languages::PrintedError;
+use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::{
     ErrorOrigin, FailureClass, FailureRecord, NO_RECOVERY, SERVER_EXIT, TestEnding, TestExecution,
 };
-use seedfast_sim::evidence::{Doubt, Evidence};
 
 /// The number of a test's last lines that a failure quotes.
 const QUOTED_LINES: usize = 12;

@@ -1,6 +1,6 @@
 //! Makes well-formed XML of what test runners write. They copy messages and output into it with little escaping.
 
-use seedfast_campaign::__private::decode_leniently;
+use seedfast_campaign::decode_leniently;
 
 const ENTITIES: [&str; 5] = ["amp;", "lt;", "gt;", "quot;", "apos;"];
 /// What Surefire, in CDATA and in attributes, and the libraries of Go and Ruby make of the beginning of a colour.

@@ -11,8 +11,7 @@ use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::printed::MARKER;
 use seedfast_harness::sampler::{MICRO, MILLI, SECOND};
 use seedfast_harness::workloads::{NextOperation, WorkloadRequest};
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Nanos;
+use seedfast_sim::{FailureRecord, Nanos};
 use std::cell::RefCell;
 use std::time::Duration;
 

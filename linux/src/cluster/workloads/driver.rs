@@ -5,7 +5,7 @@ use super::ending::never_succeeded;
 use super::output;
 use super::run::WorkloadRun;
 use crate::kernel::{DrivenProgram, ProgramDriver};
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::Evidence;
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -4,12 +4,11 @@ use super::adapter::{AdapterPhase, AdapterStep, BACKOFF, POLL};
 use super::driver::FINAL_READ;
 use super::output::AdapterResult;
 use crate::cluster::plan::nanos;
-use seedfast_harness::__private::EndingProgress;
+use seedfast_harness::EndingProgress;
 use seedfast_harness::checkers::Datum;
 use seedfast_harness::sampler::MILLI;
 use seedfast_harness::workloads::{NextOperation, WorkloadKind, WorkloadRequest};
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Nanos;
+use seedfast_sim::{FailureRecord, Nanos};
 
 /// The time by which the pause of each adapter exceeds that of the one before, so that conflicts do not repeat.
 const STAGGER: Nanos = 7 * MILLI;

@@ -3,7 +3,7 @@
 use super::driver::{ADAPTER, WRONG_ANSWER};
 use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::workloads::{WorkloadKind, WorkloadRequest};
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::FailureRecord;
 
 /// How an operation has ended.
 pub(super) struct AdapterResult {

@@ -1,6 +1,6 @@
 //! What the adapters of one workload share during a run, and the evidence about them.
 
-use seedfast_harness::__private::WorkloadSource;
+use seedfast_harness::WorkloadSource;
 use seedfast_harness::workloads::ReadyWorkload;
 use seedfast_sim::Nanos;
 use seedfast_sim::evidence::{Doubt, Evidence};

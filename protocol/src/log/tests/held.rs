@@ -2,8 +2,7 @@
 
 use super::*;
 use seedfast_boundary::{BufferMut, ConnectionId, Now, PeerSet, Process};
-use seedfast_typed::__private::{ServingProcess, protocol_node};
-use seedfast_typed::{Context, ReplyTo, TypedProcess, TypedService, encode};
+use seedfast_typed::{Context, ReplyTo, ServingProcess, TypedProcess, TypedService, encode, protocol_node};
 
 /// Sends to itself and to a peer, and responds. A request says whether to append first, and the length of the response.
 #[derive(Default)]
@@ -128,7 +127,7 @@ fn a_step_keeps_its_place_among_the_held_outputs() {
     host.out = Outbox::new(true);
     let reported = |host: &HoldingHost| -> Vec<&str> {
         let names = host.out.outputs().iter().filter_map(|output| match output {
-            Output::Observe { kind: seedfast_typed::__private::STEP, .. } => Some("step"),
+            Output::Observe { kind: seedfast_typed::STEP, .. } => Some("step"),
             Output::Send { .. } => Some("message"),
             _ => None,
         });

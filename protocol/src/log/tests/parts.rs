@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{LogError, LogEvent, encoded_len};
-use seedfast_boundary::__private::{HostNote, with_notes};
+use seedfast_boundary::{HostNote, with_notes};
 use seedfast_runtime::journal::Metadata;
 use seedfast_runtime::journal::metadata::MetadataCopy;
 

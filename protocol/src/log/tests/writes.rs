@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::LogError;
-use seedfast_boundary::__private::described_writes;
+use seedfast_boundary::described_writes;
 use seedfast_sim::draw::KeyedDraws;
 
 #[test]

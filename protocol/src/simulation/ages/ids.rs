@@ -8,9 +8,8 @@ use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::sampler::{Draw, MILLI};
-use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Plan, Timed};
+use seedfast_sim::{OperatorStep, OperatorVerb, Plan, PlanKey, Timed};
 
 /// The share of the seeds with an operator that have sparse ids, and the share of those whose founders are replaced.
 const SPARSE_PERCENT: u64 = 20;

@@ -13,12 +13,11 @@ use super::phases::RunPhases;
 use super::planner::ProtocolPlanner;
 use super::scene::ProtocolScene;
 use seedfast_boundary::{Geometry, NodeId, PeerSet};
-use seedfast_harness::__private::LONG_RUN;
+use seedfast_harness::LONG_RUN;
 use seedfast_harness::assumptions::ClusterAssumption;
 use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
-use seedfast_sim::__private::PlanKey;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{Clock, Nanos, Plan};
+use seedfast_sim::{Clock, Nanos, Plan, PlanKey};
 use std::collections::BTreeMap;
 
 const UNEQUAL_PERCENT: u64 = 10;

@@ -9,10 +9,9 @@ use crate::simulation::scene::ProtocolScene;
 use seedfast_boundary::{DeviceId, Geometry, NodeId, PeerSet};
 use seedfast_harness::assumptions::ClusterAssumption;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
-use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{CLUSTER, Devices, Formatted, Plan, Timed};
+use seedfast_sim::{CLUSTER, Devices, Formatted, OperatorStep, OperatorVerb, Plan, PlanKey, Timed};
 
 /// The shares of the seeds with `grow`, and with a change of a setting.
 const GROW_PERCENT: u64 = 8;

@@ -3,7 +3,7 @@
 
 use super::fields::{EncodedField, FieldLabel, FieldShape, FieldTable};
 use seedfast_boundary::random::Random;
-use seedfast_typed::__private::append_encoded;
+use seedfast_typed::append_encoded;
 
 const ATTEMPTS: usize = 64;
 /// Number of earlier messages in which one attempt looks for a value.

@@ -1,6 +1,6 @@
 //! Encodes a value as postcard does, and notes which bytes each of its fields has.
 
-use seedfast_typed::__private::append_encoded;
+use seedfast_typed::append_encoded;
 use serde::ser::{self, Serialize, Serializer};
 use std::any::type_name;
 use std::fmt::Error;

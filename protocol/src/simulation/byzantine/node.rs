@@ -5,13 +5,11 @@ use super::record::{LieRecord, SentLie};
 use super::{Liar, LieMaker};
 use crate::definition::InspectableProcess;
 use crate::simulation::host::lines::add_line;
-use seedfast_boundary::__private::is_describing;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::random::{Random, mix};
-use seedfast_boundary::{Input, Instant, Kind, NodeId, Now, Outbox, Output, PeerSet};
-use seedfast_sim::__private::{DirectedStep, LieRule, LieVerb, catch_script};
-use seedfast_sim::Nanos;
-use seedfast_typed::__private::{InterceptedMessage, message_in};
+use seedfast_boundary::{Input, Instant, Kind, NodeId, Now, Outbox, Output, PeerSet, is_describing};
+use seedfast_sim::{DirectedStep, LieRule, LieVerb, Nanos, catch_script};
+use seedfast_typed::{InterceptedMessage, message_in};
 use std::collections::VecDeque;
 use std::marker::PhantomData;
 

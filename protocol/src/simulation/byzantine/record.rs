@@ -1,10 +1,9 @@
 //! What a Byzantine node has sent to which nodes, for the report of a failure and for the evidence of a campaign.
 
-use seedfast_boundary::__private::one_line;
-use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_campaign::__private::clipped;
+use seedfast_boundary::{NodeId, PeerSet, one_line};
+use seedfast_campaign::clipped;
 use seedfast_campaign::panics::quietly;
-use seedfast_sim::__private::LieVerb;
+use seedfast_sim::LieVerb;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use std::collections::VecDeque;
 

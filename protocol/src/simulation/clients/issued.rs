@@ -2,7 +2,7 @@
 
 use crate::client::CallError;
 use seedfast_boundary::NodeId;
-use seedfast_harness::__private::OperationWording;
+use seedfast_harness::OperationWording;
 use seedfast_typed::TypedService;
 use std::rc::Rc;
 

@@ -4,9 +4,9 @@ use super::cluster::{DirectedCluster, IntoNodeId, step};
 use super::messages::TEXT_WIDTH;
 use crate::simulation::nanos;
 use seedfast_boundary::{BufferMut, NodeId};
-use seedfast_campaign::__private::clipped;
-use seedfast_sim::__private::{DirectedStep, LieRule, LieVerb};
+use seedfast_campaign::clipped;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{DirectedStep, LieRule, LieVerb};
 use seedfast_typed::{TypedService, encode};
 use std::time::Duration;
 

@@ -2,11 +2,9 @@
 
 use super::cluster::{DirectedCluster, step};
 use seedfast_boundary::NodeId;
-use seedfast_campaign::__private::clipped;
-use seedfast_sim::__private::{ArrivingMessage, DirectedStep};
-use seedfast_sim::{Fault, Nanos};
-use seedfast_typed::__private::{is_same_message, message_in};
-use seedfast_typed::{TypedService, decode};
+use seedfast_campaign::clipped;
+use seedfast_sim::{ArrivingMessage, DirectedStep, Fault, Nanos};
+use seedfast_typed::{TypedService, decode, is_same_message, message_in};
 
 /// Maximum number of characters with which a plan describes a message or a request.
 pub(super) const TEXT_WIDTH: usize = 120;

@@ -6,11 +6,11 @@ use crate::retry::{ATTEMPT_TIMEOUT, AttemptFailure, RequestAttempts};
 use crate::simulation::nodes::TYPED_EVENT;
 use crate::simulation::upgrade::refused_sequence;
 use seedfast_boundary::{Buffer, BufferMut, NodeId, ObservationKind};
-use seedfast_campaign::__private::clipped;
-use seedfast_sim::__private::DirectedStep;
-use seedfast_sim::{ClientId, ClientInput, Nanos, Seen};
-use seedfast_typed::__private::{MALFORMED_REQUEST, MAX_REQUEST, sequence_of};
-use seedfast_typed::{Disposition, TypedService, decode, encode};
+use seedfast_campaign::clipped;
+use seedfast_sim::{ClientId, ClientInput, DirectedStep, Nanos, Seen};
+use seedfast_typed::{
+    Disposition, MALFORMED_REQUEST, MAX_REQUEST, TypedService, decode, encode, sequence_of,
+};
 use serde::de::DeserializeOwned;
 use std::any::type_name;
 use std::cell::Ref;

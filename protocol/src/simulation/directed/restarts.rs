@@ -2,7 +2,7 @@
 
 use super::{DirectedCluster, IntoNodeId};
 use seedfast_boundary::NodeId;
-use seedfast_sim::__private::OperatorStep;
+use seedfast_sim::OperatorStep;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_typed::TypedService;
 

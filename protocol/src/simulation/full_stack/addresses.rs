@@ -6,7 +6,7 @@ use crate::stack::book::ClusterBook;
 use crate::stack::members::member_at;
 use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_runtime::__private::cluster::Cluster;
+use seedfast_runtime::cluster::Cluster;
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::transport::JournalId;
 

@@ -6,11 +6,9 @@ use super::sockets::{CallRecord, WorldRuntime};
 use crate::client::{CallError, ClientCore};
 use crate::retry::ATTEMPT_TIMEOUT;
 use seedfast_boundary::{Duration, NodeId, PeerSet};
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
-use seedfast_typed::__private::TypeShapes;
-use seedfast_typed::TypedService;
+use seedfast_sim::{FailureRecord, Nanos};
+use seedfast_typed::{TypeShapes, TypedService};
 use std::cell::Cell;
 use std::rc::Rc;
 

@@ -4,10 +4,10 @@ use super::addresses;
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::stack::introduction::NodeIntroduction;
 use seedfast_boundary::{ClusterId, PeerSet};
-use seedfast_runtime::__private::identity::{ClusterLineage, FounderSerials};
+use seedfast_runtime::identity::{ClusterLineage, FounderSerials};
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::transport::JournalId;
-use seedfast_typed::__private::TypeShapes;
+use seedfast_typed::TypeShapes;
 
 fn formed(founders: PeerSet, serial: u64) -> ClusterLineage {
     let journal = JournalId { serial, origin: DeviceOrigin::Founding };

@@ -5,17 +5,17 @@ use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::simulation::watched::WatchedProcess;
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::{self, ClientFrontEnd, NodeRoster, greeting};
-use seedfast_boundary::__private::{described_writes, is_describing};
 use seedfast_boundary::random::Random;
-use seedfast_boundary::{Input, Instant, Kind, Now, Outbox, Output, Process, QueueRelease, Start};
+use seedfast_boundary::{
+    Input, Instant, Kind, Now, Outbox, Output, Process, QueueRelease, Start, described_writes, is_describing,
+};
 use seedfast_harness::assumptions::MAX_USUAL_UPTIME;
-use seedfast_runtime::__private::identity::IdentityGuard;
-use seedfast_runtime::__private::{disable_parking, open_without_registry, queue_overflows};
+use seedfast_runtime::identity::IdentityGuard;
 use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, drive};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept, clients};
 use seedfast_runtime::transport::{Limits, MeshView};
-use seedfast_runtime_sim::__private::keep_chunks_whole;
-use seedfast_runtime_sim::{AsyncNode, SimListener, SimRuntime};
+use seedfast_runtime::{disable_parking, open_without_registry, queue_overflows};
+use seedfast_runtime_sim::{AsyncNode, SimListener, SimRuntime, keep_chunks_whole};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;

@@ -7,7 +7,7 @@ use seedfast_boundary::{Duration, Instant, NodeId};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Error, Runtime, Stream};
 use seedfast_runtime_sim::{SimRuntime, SimStream};
-use seedfast_sim::__private::FailureRecord;
+use seedfast_sim::FailureRecord;
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};

@@ -2,8 +2,7 @@
 
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::{Input, Instant, NodeId, Output};
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Nanos;
+use seedfast_sim::{FailureRecord, Nanos};
 use std::collections::BTreeMap;
 
 /// Number of turns after which a run ends early. Whether so many messages are a storm is left to the other seeds.

@@ -1,11 +1,10 @@
 //! Panics that a node catches itself, as a runtime does for its tasks. They would otherwise go unnoticed.
 
 use super::lines::add_line;
-use seedfast_boundary::__private::one_line;
-use seedfast_boundary::NodeId;
-use seedfast_campaign::__private::{CAUGHT_PANIC_LEVEL, add_note};
-use seedfast_sim::__private::{FailureRecord, with_caught_panic};
+use seedfast_boundary::{NodeId, one_line};
+use seedfast_campaign::{CAUGHT_PANIC_LEVEL, add_note};
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureRecord, with_caught_panic};
 use std::cell::{Cell, OnceCell};
 
 /// The caught panics of one run.

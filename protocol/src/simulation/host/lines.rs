@@ -5,8 +5,7 @@
 
 use super::surrounded;
 use super::sys_seeded::{restore_hash_keys, save_hash_keys};
-use seedfast_boundary::__private::{LIBRARY_LINE, is_describing};
-use seedfast_boundary::Process;
+use seedfast_boundary::{LIBRARY_LINE, Process, is_describing};
 use std::cell::RefCell;
 use std::fmt::{Debug, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

@@ -16,8 +16,7 @@ use caught::CaughtPanics;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::random::{Random, mix};
 use seedfast_boundary::{Input, Instant, Kind, NodeId, Now, Outbox, Process, WallTime};
-use seedfast_sim::__private::{ClockCopy, HostedRunOptions, ProcessCreation, ProcessHost};
-use seedfast_sim::WALL_EPOCH;
+use seedfast_sim::{ClockCopy, HostedRunOptions, ProcessCreation, ProcessHost, WALL_EPOCH};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -43,7 +42,7 @@ impl LibraryHost {
         scene: impl FnOnce(Rc<Self>) -> Result<T, String>,
     ) -> Result<T, String> {
         if cfg!(feature = "seeded-std") {
-            seedfast_campaign::__private::set_seeded_std();
+            seedfast_campaign::set_seeded_std();
         }
         let host = Rc::new(LibraryHost {
             thread: SeededThread::start()?,

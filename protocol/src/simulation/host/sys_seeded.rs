@@ -13,8 +13,8 @@
 use libc::{c_int, c_long, c_uint, c_void};
 use seedfast_boundary::Now;
 use seedfast_boundary::random::Random;
-use seedfast_sim::__private::CarriedPanic;
-use seedfast_typed::__private::STACK_BYTES;
+use seedfast_sim::CarriedPanic;
+use seedfast_typed::STACK_BYTES;
 use std::arch::{asm, global_asm};
 use std::cell::Cell;
 use std::hash::RandomState;

@@ -8,13 +8,14 @@ use super::{ActionScope, OperatorSpec, RequestPurpose};
 use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_harness::__private::{OperatorPattern, ProtocolSearch};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
-use seedfast_sim::__private::{OperatorStep, OperatorVerb, PlanKey, TriggerAction, TriggerRule};
+use seedfast_harness::{OperatorPattern, ProtocolSearch};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Plan, Target, Timed};
+use seedfast_sim::{
+    Fault, Nanos, OperatorStep, OperatorVerb, Plan, PlanKey, Target, Timed, TriggerAction, TriggerRule,
+};
 use std::ops::Range;
 
 /// The share of the seeds that have an operator. The others stay as they are without one, and keep finding those bugs.

@@ -1,8 +1,9 @@
 //! A real node counts its starts on its disk, so it repeats their numbers after it has lost that. The world needs
 //! unique numbers, so they are translated around each turn.
 
-use seedfast_boundary::__private::{described_writes, is_describing};
-use seedfast_boundary::{Incarnation, Input, Now, OperationId, Outbox, Output, Process};
+use seedfast_boundary::{
+    Incarnation, Input, Now, OperationId, Outbox, Output, Process, described_writes, is_describing,
+};
 
 /// Runs a turn of a node that has had `earlier` incarnations on its former disks.
 pub(in crate::simulation) fn turn_on_new_disk(

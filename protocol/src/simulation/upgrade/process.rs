@@ -6,18 +6,16 @@ use crate::simulation::host::LibraryHost;
 use crate::turns::outputs::{take_note, take_op, take_output};
 use crate::turns::{FactWriter, ReceivedFacts, call, put_clocks, reply, take_text};
 use crate::{NodeConfig, NodeOrigin};
-use seedfast_boundary::__private::{is_describing, note};
 use seedfast_boundary::codec::{Malformed, Reader, Write};
 use seedfast_boundary::{
     Buffer, Geometry, Input, Instant, Kind, Media, NodeId, Now, Outbox, Output, Process, Start,
+    is_describing, note,
 };
-use seedfast_campaign::__private::OLD_PROGRAM_FAILED;
+use seedfast_campaign::OLD_PROGRAM_FAILED;
 use seedfast_campaign::panics::quietly;
-use seedfast_runtime::recording::__private::put_input;
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::CLUSTER;
-use seedfast_typed::__private::{MALFORMED_REQUEST, Messaging};
-use seedfast_typed::MetricSet;
+use seedfast_runtime::recording::put_input;
+use seedfast_sim::{CLUSTER, FailureRecord};
+use seedfast_typed::{MALFORMED_REQUEST, Messaging, MetricSet};
 use std::any::Any;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;

@@ -4,9 +4,8 @@ use super::Rollback;
 use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
-use seedfast_sim::__private::PlanKey;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Impairment, Nanos, Plan, Schedule, Target, Timed};
+use seedfast_sim::{Fault, Impairment, Nanos, Plan, PlanKey, Schedule, Target, Timed};
 
 #[derive(Clone, Copy, PartialEq)]
 enum RolloutKind {

@@ -5,13 +5,12 @@ use super::{NextRequest, OperationLog, RequestEnd, RequestSource, Returned};
 use crate::simulation::clients::ClientsSetup;
 use crate::simulation::nanos;
 use seedfast_boundary::PeerSet;
-use seedfast_harness::__private::{EndingProgress, ModelJudge, WorkloadSource, check_history};
 use seedfast_harness::checkers::{CompletionType, ConsistencyModel, Datum, OTHER_VALUE};
 use seedfast_harness::sampler::MILLI;
 use seedfast_harness::workloads::{NextOperation, ReadyWorkload, WorkloadKind, WorkloadRequest};
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Nanos;
+use seedfast_harness::{EndingProgress, ModelJudge, WorkloadSource, check_history};
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureRecord, Nanos};
 use std::sync::Arc;
 
 /// The judge that requires acknowledged writes in the final reads.

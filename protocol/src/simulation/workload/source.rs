@@ -2,12 +2,11 @@
 
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_harness::__private::set_process;
 use seedfast_harness::checkers::{ClientHistory, CompletionType, Datum, EntrySource};
 use seedfast_harness::sampler::MILLI;
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Nanos;
+use seedfast_harness::set_process;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureRecord, Nanos};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The interval at which a client checks whether the faults or the other clients have ended.

@@ -5,9 +5,8 @@
 
 use super::{NextRequest, OperationLog, RequestEnd, RequestSource};
 use crate::simulation::clients::ClientsSetup;
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureRecord, Nanos};
 use std::time::Duration;
 
 pub(super) const JUDGE: &str = "steady service";

@@ -1,9 +1,8 @@
 //! Adds to each request something that its client keeps: a sequence number or a token.
 
 use super::{NextRequest, OperationLog, RequestEnd, RequestSource};
-use seedfast_sim::__private::FailureRecord;
-use seedfast_sim::Nanos;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureRecord, Nanos};
 use std::sync::Arc;
 
 type WrapRequest<T, P, Q> = Box<dyn Fn(usize, &mut T, Q) -> P + Send + Sync>;

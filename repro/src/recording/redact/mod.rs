@@ -24,13 +24,13 @@ use seedfast_campaign::panics::quietly;
 use seedfast_campaign::user_error::UserError;
 use seedfast_core::journal::{Identity, Layout};
 use seedfast_core::paxos::Replica;
-use seedfast_core::recording::__private::{rescue, was_running};
 use seedfast_core::recording::{
-    MAGIC, Recorder, RecordingEnd, RecordingEntry, RecordingHeader, Replay, Sink, Unreadable, seal,
+    MAGIC, Recorder, RecordingEnd, RecordingEntry, RecordingHeader, Replay, Sink, Unreadable, rescue, seal,
+    was_running,
 };
 use seedfast_core::runtime::drive::Tap;
 use seedfast_core::{Completion, Input, Now, OperationId, Outbox, Output, Process, Range, Step};
-use seedfast_replay::__private::Reporter;
+use seedfast_replay::Reporter;
 use seedfast_scenarios::recorded;
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -6,10 +6,9 @@
 use super::Tape;
 use super::renew::is_worth;
 use seedfast_boundary::{Input, Now, Output};
-use seedfast_runtime::recording::__private::TurnRecorder;
-use seedfast_runtime::recording::RecordingEnd;
+use seedfast_runtime::recording::{RecordingEnd, TurnRecorder};
 use seedfast_runtime::runtime::drive::{DriveEnd, Tap};
-use seedfast_runtime_real::__private::CrashDelay;
+use seedfast_runtime_real::CrashDelay;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;

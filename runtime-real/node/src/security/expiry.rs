@@ -1,7 +1,7 @@
 //! When a node's certificates expire. `rustls` checks their dates, but does not return them.
 
 use super::Audience;
-use seedfast_boundary::__private::one_line;
+use seedfast_boundary::one_line;
 use std::path::PathBuf;
 
 const DAY: u64 = 86_400;

@@ -22,7 +22,7 @@ pub use gate::{ClientAuthenticator, ClientGate, authenticate_native};
 pub use peer_transport::RdmaUse;
 pub use runtime::{ObservationSink, SecureListener, SecureRuntime};
 use secret::SHORTEST_SECRET;
-pub use seedfast_runtime::__private::ClientRights;
+pub use seedfast_runtime::ClientRights;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -77,7 +77,9 @@ pub struct SecurityOptions {
 /// Who connects to a port.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Audience {
+    /// The other nodes of the cluster.
     Peers,
+    /// Applications and operators.
     Clients,
     /// Monitoring gets no keys or values, and is not authenticated.
     Monitoring,
@@ -174,6 +176,7 @@ impl SecurityOptions {
         Ok(credentials)
     }
 
+    /// Whether connections between nodes use TLS.
     pub fn has_peer_tls(&self) -> bool {
         self.peer_ca.is_some()
     }

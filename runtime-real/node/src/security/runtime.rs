@@ -14,17 +14,22 @@ pub type ObservationSink = Rc<dyn Fn(ObservationKind, &[u8])>;
 /// The runtime of the transport: it listens for peers and connects to them.
 #[derive(Clone)]
 pub struct SecureRuntime {
+    /// The runtime that has the sockets.
     pub real: RealRuntime,
+    /// The secrets and certificates of this node.
     pub credentials: Credentials,
+    /// Whether peers are reached over RDMA.
     pub rdma: RdmaUse,
     /// Without a sink, the process produces no observations.
     pub observations: Option<ObservationSink>,
 }
 
+/// A listener whose streams are secured as their audience requires.
 pub struct SecureListener {
     /// One for each transport, all at the same address.
     listeners: Vec<RealListener>,
     audience: Audience,
+    /// The secrets and certificates of this node.
     pub credentials: Credentials,
 }
 

@@ -4,7 +4,7 @@
 use super::secret::SecretHandshake;
 #[cfg(feature = "tls")]
 use super::tls::TlsState;
-use seedfast_runtime::__private::DialFailure;
+use seedfast_runtime::DialFailure;
 use seedfast_runtime::runtime::{Ends, Error, Stream};
 use seedfast_runtime_real::RealStream;
 use std::cell::Cell;
@@ -15,6 +15,7 @@ use tracing::warn;
 /// Minimum interval between two warnings about failed connections, which anyone can cause.
 const WARNINGS: Duration = Duration::from_secs(5);
 
+/// A stream with the authentication and the encryption that its port requires.
 pub struct SecureStream {
     socket: RealStream,
     #[cfg(feature = "tls")]

@@ -4,13 +4,12 @@
 use super::limits::is_large;
 use super::line::{DispatchResult, QueuedRequest, Scheduling};
 use super::{ClientTable, Clients};
-use crate::__private::is_query;
 use crate::id::{ConnectionId, GroupId};
 use crate::input::Input;
-use crate::invariant;
 use crate::process::Room;
 use crate::runtime::remember;
 use crate::time::{Duration, Instant};
+use crate::{invariant, is_query};
 use alloc::vec::Vec;
 use core::task::{Context, Poll};
 

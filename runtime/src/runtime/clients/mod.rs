@@ -217,19 +217,19 @@ impl Clients {
         }
     }
 
-    /// Implements [`protocol_clients`](crate::__private::protocol_clients).
+    /// Implements [`protocol_clients`](crate::protocol_clients).
     pub(crate) fn with_forecast(limits: Limits) -> Self {
         let clients = Clients::with_limits(limits).with_opaque_requests();
         clients.0.borrow_mut().forecast = Some(ResponseForecast::new(limits.total));
         clients
     }
 
-    /// Implements [`wake_connections`](crate::__private::wake_connections).
+    /// Implements [`wake_connections`](crate::wake_connections).
     pub(crate) fn wake_all(&self) {
         self.0.borrow_mut().lines.iter_mut().for_each(ConnectionState::wake);
     }
 
-    /// Implements [`disable_parking`](crate::__private::disable_parking).
+    /// Implements [`disable_parking`](crate::disable_parking).
     pub(crate) fn disable_parking(&self) {
         if let Some(forecast) = &mut self.0.borrow_mut().forecast {
             forecast.parks_requests = false;

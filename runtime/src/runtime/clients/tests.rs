@@ -1,7 +1,7 @@
 //! Tests of the guarantees to connections and the process, and of each limit at its boundary.
 
 use super::*;
-use crate::__private::QUERY_VERBS;
+use crate::QUERY_VERBS;
 use crate::process::Room;
 use crate::time::Duration;
 use alloc::vec;

@@ -12,7 +12,7 @@ use seedfast_core::paxos::observe::{Observation, TIME_STEP};
 use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{ClockFrame, Message, kind};
 use seedfast_core::{Duration, Input, Instant, NodeId, Now, Output, PeerSet, WallTime};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The difference between two clocks from which on the manual promises an alarm, in nanoseconds.
 const TOLERANCE: i64 = 1_000_000_000;

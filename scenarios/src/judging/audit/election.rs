@@ -9,7 +9,7 @@ use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{Accept, Heartbeat, Message, PreVote, Prepare};
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Input, Instant, NodeId, PeerSet};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// What one incarnation has seen of the elections of one configuration.
 #[derive(Default)]

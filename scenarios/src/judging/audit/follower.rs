@@ -9,7 +9,7 @@ use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::wire::{HeartbeatReply, LeaseGrant, Message, newest_of};
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Buffer, Input, Instant, SessionId};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// A limit of waiting reads that no simulated workload reaches.
 const AMPLE_READS: u32 = 1024;

@@ -9,7 +9,7 @@ use seedfast_core::paxos::observe::Observation;
 use seedfast_core::paxos::wire::Message;
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Completion, Input, NodeId, OperationId, Output};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The latest grant of one peer.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use seedfast_core::paxos::observe::{Observation, VoteSeen};
 use seedfast_core::paxos::wire::{Message, RegionOffer, kind};
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Buffer, Completion, DeviceId, Input, OperationId, Output};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// Records begin at multiples of this many bytes.
 pub(super) const ALIGNMENT: usize = 64;

@@ -14,7 +14,7 @@ use seedfast_core::paxos::timer::Timer;
 use seedfast_core::paxos::wire::{HeartbeatReply, LeaseGrant, Message, RegionOffer};
 use seedfast_core::paxos::{Ballot, Slot};
 use seedfast_core::{Completion, Duration, Input, Instant, NodeId, Now, OperationId, Output, PeerSet};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// Number of bursts with a heartbeat timer after which an idle leader has proposed the time that removes expired keys.
 const IDLE_HEARTBEATS: u32 = 8;

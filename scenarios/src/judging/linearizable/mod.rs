@@ -19,8 +19,7 @@ use calls::{list_calls, register_calls};
 use seedfast_harness::linearizable::check_register;
 use seedfast_harness::linearizable::general::{Finding, check};
 use seedfast_harness::linearizable::models::{ListCall, ListModel};
-use seedfast_sim::__private::BTreeSet;
-use seedfast_sim::Violation;
+use seedfast_sim::{BTreeSet, Violation};
 
 /// Maximum number of steps of a search. A typical search of these workloads takes a few hundred.
 const BUDGET: u64 = 1 << 20;

@@ -6,8 +6,7 @@ use crate::sampler::{MILLI, SECOND};
 use crate::workload::Workload;
 use seedfast_core::WallTime;
 use seedfast_core::paxos::control::Control;
-use seedfast_sim::__private::BTreeSet;
-use seedfast_sim::{Fault, Schedule, Target, WALL_EPOCH};
+use seedfast_sim::{BTreeSet, Fault, Schedule, Target, WALL_EPOCH};
 
 /// The largest drift of a clock that counts as right, in parts per billion.
 const MAX_DRIFT: u64 = 500_000_000;

@@ -12,7 +12,7 @@ use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::PeerSet;
 use seedfast_core::paxos::observe::MembersSeen;
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 struct ConfigurationOracles {
     members: MembersSeen,

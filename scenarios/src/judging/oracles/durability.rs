@@ -17,7 +17,7 @@ use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::NodeId;
 use seedfast_core::paxos::observe::VoteSeen;
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 
 #[derive(Clone, Copy, Default)]
 struct Vote {

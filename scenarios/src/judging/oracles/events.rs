@@ -53,7 +53,7 @@ use super::{By, ProtocolStep};
 use seedfast_core::paxos::Ballot;
 use seedfast_core::paxos::observe::{CommandSeen, MembersSeen, VoteSeen};
 use seedfast_core::{GroupId, Incarnation, Instant, NodeId, PeerSet, SessionId};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::fmt::Write as _;
 
 /// Maximum size of a trace, in bytes. A longer trace is cut off and ends with a line that reports the truncation.

@@ -8,7 +8,7 @@ use seedfast_core::NodeId;
 use seedfast_core::paxos::Slot;
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::random::mix;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The slot at which each command took effect.
 #[derive(Default)]

@@ -4,8 +4,7 @@
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::NodeId;
 use seedfast_core::paxos::Ballot;
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::{Fault, Schedule};
+use seedfast_sim::{BTreeMap, Fault, Schedule};
 
 /// The latest term that began.
 #[derive(Default)]

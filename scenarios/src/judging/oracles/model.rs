@@ -15,7 +15,7 @@ use seedfast_core::checksum::xxh3_64;
 use seedfast_core::machine::TimeStep;
 use seedfast_kv::command::{Command, Condition};
 use seedfast_kv::{ExpireIf, Expiry};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum ModelValue {

@@ -3,7 +3,7 @@
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::Incarnation;
 use seedfast_core::paxos::Ballot;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The incarnation that uses each ballot.
 #[derive(Default)]

@@ -12,7 +12,7 @@ use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::paxos::observe::VoteSeen;
 use seedfast_core::paxos::{Ballot, Slot, ValueId};
 use seedfast_core::{NodeId, PeerSet};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// One promise.

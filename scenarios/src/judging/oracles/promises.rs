@@ -9,7 +9,7 @@ use super::by_slot::BySlot;
 use super::step::Votes;
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::paxos::{Ballot, Slot};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, Default)]
 struct Announced {

@@ -29,8 +29,7 @@ use seedfast_core::machine::TimeStep;
 use seedfast_core::paxos::observe::{CommandSeen, TIME_STEP, VERSION_DECIDED};
 use seedfast_core::paxos::{Slot, ValueId};
 use seedfast_core::{Duration, Instant, ObservationKind, SessionId, WallTime};
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::Schedule;
+use seedfast_sim::{BTreeMap, Schedule};
 
 /// A request, and the responses that the log allows for it.
 struct TrackedRequest {

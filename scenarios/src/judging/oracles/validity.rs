@@ -4,7 +4,7 @@ use super::by_slot::BySlot;
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::paxos::{Slot, ValueId};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 
 /// The values proposed at each slot, and the commands that clients sent.
 #[derive(Default)]

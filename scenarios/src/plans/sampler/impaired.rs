@@ -1,7 +1,7 @@
 //! Draws impairments: faults of some nodes while clients continue and the other nodes have to serve them.
 
 use super::{Draw, MILLI, SECOND, Sketch};
-use seedfast_harness::__private::draw_impairment;
+use seedfast_harness::draw_impairment;
 use seedfast_sim::{Fault, Impairment, Nanos, Target, Timed};
 use std::ops::Range;
 

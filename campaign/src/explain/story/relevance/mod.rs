@@ -14,9 +14,9 @@ use super::steps::{RunSteps, StoryStep};
 use super::values::{SoughtValue, ValueIndex};
 use super::words::{has_digit, value_words, words};
 use crate::traffic::timeline::{StoryMoment, is_small_number};
-use seedfast_sim::__private::{BTreeMap, BTreeSet, FailureClass, FailureRecord, NamedOperation};
 use seedfast_sim::explanation::ActionKind;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeMap, BTreeSet, FailureClass, FailureRecord, NamedOperation};
 use std::ops::RangeInclusive;
 
 /// The ratings: named by the violation; a fault that met it; carrying its value; a direct circumstance; unusual; the least that is shown.

@@ -3,7 +3,7 @@
 use super::{ANCHORS, CARRIER, CLOSE, StepRating};
 use crate::explain::story::steps::StoryStep;
 use crate::explain::story::words::{has_digit, words};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 
 /// Maximum number of writes with a value, if that is to connect them with a request.
 const MAX_SHARING: usize = 4;

@@ -16,7 +16,7 @@ use crate::platform::AioControlBlock;
 use events::{AioEvent, EventRing};
 use libc::*;
 use requests::AioRequest;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::mem::offset_of;
 use submission::AioOpcode;
 

@@ -23,7 +23,7 @@ use super::waits::{QueuedThread, WaitQueue, Wakeups};
 use crate::kernel::base::{ObjectId, READABLE, WRITABLE};
 use crate::kernel::{Awaited, Caller};
 use libc::*;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The kernel's `O_LARGEFILE`, which `open` always adds. libc defines that name as 0.
 const LARGE_FILE: i32 = 0o100_000;

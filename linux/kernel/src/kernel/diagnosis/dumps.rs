@@ -8,9 +8,9 @@ use crate::kernel::signals::SentSignal;
 use crate::kernel::{CALLS_PER_TURN, Kernel, SystemCall};
 use libc::SYS_pause;
 use seedfast_boundary::Outbox;
-use seedfast_languages::__private::FrameOwner;
-use seedfast_languages::__private::runtimes::{DumpedThread, RuntimeMark, ThreadDump, thread_dumps};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_languages::FrameOwner;
+use seedfast_languages::runtimes::{DumpedThread, RuntimeMark, ThreadDump, thread_dumps};
+use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::{ProgramSnapshot, ThreadSnapshot, WaitKind};
 
 /// The turns that the runtimes get, and the nanoseconds between two.

@@ -6,10 +6,10 @@ use super::place;
 use super::snapshot::{TASK, TIMER, WITHOUT_TIMEOUT};
 use crate::kernel::Kernel;
 use crate::kernel::threads::ThreadState;
-use seedfast_languages::__private::runtimes::thread_dumps;
-use seedfast_languages::__private::{TOP_FRAMES, function_name};
-use seedfast_sim::__private::{BTreeSet, MAIN_THREAD};
+use seedfast_languages::runtimes::thread_dumps;
+use seedfast_languages::{TOP_FRAMES, function_name};
 use seedfast_sim::explanation::{ProgramSnapshot, ThreadSnapshot, WaitKind};
+use seedfast_sim::{BTreeSet, MAIN_THREAD};
 
 /// Maximum number of functions that identify a hang.
 const MOST_WAITS: usize = 6;

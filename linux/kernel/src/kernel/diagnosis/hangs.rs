@@ -11,8 +11,8 @@ use crate::kernel::base::{ObjectId, READABLE, WRITABLE};
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall, pseudo};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::explanation::WaitKind;
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// The time in nanoseconds from which a wait or a loop counts as lasting.
 const LASTING: u64 = 1_000_000_000;

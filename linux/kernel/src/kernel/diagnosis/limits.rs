@@ -4,7 +4,7 @@ use super::stacks::StackId;
 use crate::kernel::settings::GrowthLimits;
 use crate::kernel::{CALLS_PER_TURN, Kernel, SystemCall, pseudo};
 use libc::{SYS_brk, SYS_clone, SYS_clone3, SYS_mmap, SYS_mprotect, SYS_mremap};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// Number of allocations whose stacks are sampled while the heap grows to its limit.

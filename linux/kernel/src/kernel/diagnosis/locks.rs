@@ -11,7 +11,7 @@ use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall, pseudo};
 use crate::platform::{KnownFunction, symbols};
 use libc::{FUTEX_CMD_MASK, FUTEX_WAIT, FUTEX_WAIT_BITSET, FUTEX_WAKE, SYS_futex};
-use seedfast_sim::__private::{BTreeMap, BTreeSet, FailureRecord};
+use seedfast_sim::{BTreeMap, BTreeSet, FailureRecord};
 
 /// The words of a mutex of the standard library or of glibc.
 const LOCKED: u32 = 1;

@@ -1,6 +1,6 @@
 //! The lines of one start of a program. The reason for a failure is often among the first, and a dump of threads last.
 
-use seedfast_languages::__private::{HINTS, is_marked};
+use seedfast_languages::{HINTS, is_marked};
 use std::collections::VecDeque;
 
 /// Maximum numbers of lines that are kept: of those that report errors, and at the end.

@@ -5,8 +5,8 @@ use crate::kernel::base::ObjectId;
 use crate::kernel::descriptors::ObjectKind;
 use crate::kernel::{Kernel, SystemCall};
 use seedfast_boundary::checksum::xxh3_64;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
 use seedfast_sim::explanation::{ProgramAction, TrafficKind};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// Maximum number of bytes of one transfer that are searched for text.
 pub(super) const SEARCHED_BYTES: usize = 32 << 10;

@@ -1,6 +1,6 @@
 //! Turns the text of a backtrace into frames, and names the place in a program's code from which it made a call.
 
-use seedfast_languages::__private::{FrameOwner, portable};
+use seedfast_languages::{FrameOwner, portable};
 use seedfast_sim::explanation::SourceFrame;
 use std::path::Path;
 

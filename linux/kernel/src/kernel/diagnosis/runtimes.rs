@@ -2,7 +2,7 @@
 
 use crate::kernel::console::without_colours;
 use crate::kernel::{ClusterProgress, Kernel, ProgramRole};
-use seedfast_languages::__private::{ErrorExcuse, FailedExit, RuntimeErrors};
+use seedfast_languages::{ErrorExcuse, FailedExit, RuntimeErrors};
 
 /// The number of bytes of a line that are examined.
 const LONGEST_MESSAGE: usize = 400;

@@ -8,7 +8,7 @@ use super::stacks::StackId;
 use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall, pseudo};
 use crate::platform::sys_wakers;
-use seedfast_languages::__private::runtimes::WAITS_FOR_LOCK;
+use seedfast_languages::runtimes::WAITS_FOR_LOCK;
 use seedfast_sim::explanation::{ProgramSnapshot, SourceFrame, ThreadSnapshot, WaitKind};
 use seedfast_sim::sorting::SharedSort;
 

@@ -5,7 +5,7 @@ use super::symbols::CodePlace;
 use crate::kernel::Kernel;
 use crate::kernel::diagnosis::place;
 use crate::platform::{UnwoundFrame, resolve};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::SourceFrame;
 use std::backtrace::Backtrace;
 use std::cell::OnceCell;

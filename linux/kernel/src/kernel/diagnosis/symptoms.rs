@@ -10,8 +10,8 @@ use crate::kernel::files::InodeId;
 use crate::kernel::{CallResult, CallStop, Kernel, PowerDamage, SystemCall, optional};
 use libc::*;
 use seedfast_boundary::{ObservationKind, Output};
-use seedfast_languages::__private::starts;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_languages::starts;
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 /// Maximum number of symptoms that are kept for a start. The oldest are discarded.

@@ -12,8 +12,8 @@ use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
 use crate::kernel::compiler::{BytecodeCompiler, OWN_BYTECODE};
 use libc::{AT_FDCWD, EACCES, R_OK};
-use seedfast_languages::__private::starts::{BytecodeFormat, SourceStamp, bytecode_formats, is_bytecode};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_languages::starts::{BytecodeFormat, SourceStamp, bytecode_formats, is_bytecode};
+use seedfast_sim::BTreeMap;
 
 /// What the imports of a program have in common.
 #[derive(Default)]

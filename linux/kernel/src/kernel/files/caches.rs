@@ -4,7 +4,7 @@
 //! That is no defect of the user's program, and a deployment compiles them in advance or discards them.
 
 use super::{InodeId, NodeFiles};
-use seedfast_languages::__private::starts::is_runtime_cache;
+use seedfast_languages::starts::is_runtime_cache;
 
 impl NodeFiles {
     /// Makes every write to a new file durable at once, if the file is such a cache. A power loss can still undo its name.

@@ -4,7 +4,7 @@ use super::inodes::InodeKind;
 use super::{InodeId, NodeFiles};
 use crate::kernel::base::ObjectId;
 use crate::platform::{FileContents, FileOrigin, PathAspect, machine_files};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -11,7 +11,7 @@ use crate::kernel::credentials::ProcessCredentials;
 use crate::kernel::settings::container::FileOwner;
 use libc::*;
 use linux_raw_sys::general::{CAP_DAC_OVERRIDE, CAP_FOWNER, FS_NOATIME_FL};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::borrow::Cow;
 
 pub(super) const SECOND: i128 = 1_000_000_000;

@@ -6,7 +6,7 @@ use super::paths::ResolvedFile;
 use super::{FileCall, InodeId, NodeFiles};
 use libc::{AT_FDCWD, R_OK};
 use seedfast_boundary::checksum::xxh3_64;
-use seedfast_languages::__private::starts::SourceTree;
+use seedfast_languages::starts::SourceTree;
 use serde::{Deserialize, Serialize};
 
 /// Maximum length of a source that is scanned. Each start repeats the scan.

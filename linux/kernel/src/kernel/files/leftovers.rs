@@ -4,7 +4,7 @@ use super::inodes::InodeKind;
 use super::names::ROOT;
 use super::shared::is_shared;
 use super::{FileCall, InodeId, NodeFiles, PowerDamage};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// The directories that are a `tmpfs` on a host, by their components.
 const RUN_DIRECTORIES: [&[&str]; 2] = [&["run"], &["var", "run"]];

@@ -61,8 +61,7 @@ pub(super) use call::FileCall;
 use call::file_calls;
 use inodes::{FileTimes, Inode};
 use names::Namespace;
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::Formatted;
+use seedfast_sim::{BTreeMap, Formatted};
 use shared::{InodeMap, is_shared};
 use store::FileStore;
 

@@ -9,7 +9,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::settings::container::{MountBoundary, MountSource, NodeContainer, NodeMount, SharedMount};
 use crate::kernel::{CallResult, NodeSetup};
 use libc::{EROFS, PATH_MAX, S_IFDIR, S_IFLNK, S_IFREG, makedev};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::iter::successors;
 use std::path::{Path, PathBuf};
 

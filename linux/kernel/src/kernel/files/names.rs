@@ -6,7 +6,7 @@
 use super::shared::{VOLUMES, in_mount_of, is_shared, mount_index, without_mount};
 use super::store::{PowerCut, SyncRequest};
 use crate::kernel::file_system::{CrashRules, NamesOnSync};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;

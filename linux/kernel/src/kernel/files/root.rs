@@ -15,7 +15,7 @@ use crate::kernel::credentials::ProcessCredentials;
 use crate::kernel::settings::container::{FileOwner, NodeContainer, RootTree, VolumeOrigin};
 use crate::platform::{SharedPages, machine_files};
 use libc::{AT_FDCWD, EACCES, ENOSPC, EROFS, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
 use std::ops::Range;

@@ -6,8 +6,8 @@ use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::strikes::names_file;
 use seedfast_boundary::ObservationKind;
 use seedfast_boundary::random::Random;
-use seedfast_sim::__private::{KernelNotice, NOTICE};
 use seedfast_sim::strike::FileFault;
+use seedfast_sim::{KernelNotice, NOTICE};
 
 impl NodeFiles {
     /// Sets whether the turn ends after the current call, because a strike may be waiting for what it did.

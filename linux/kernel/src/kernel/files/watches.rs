@@ -10,7 +10,7 @@ use crate::kernel::base::{ObjectId, READABLE};
 use crate::kernel::descriptors::ObjectKind;
 use crate::kernel::progress::volumes::{SharedFileEvent, VolumeMessage};
 use libc::*;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::collections::VecDeque;
 
 /// The default of `fs.inotify.max_queued_events`.

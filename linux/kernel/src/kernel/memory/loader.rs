@@ -12,7 +12,7 @@ use crate::kernel::{CallResult, Caller};
 use crate::platform::{ElfProgram, LOW, PAGE, RELOCATED_BASE, ThreadContext};
 use libc::*;
 use seedfast_boundary::random::Random;
-use seedfast_languages::__private::starts::default_options;
+use seedfast_languages::starts::default_options;
 use std::ops::Range;
 use std::rc::Rc;
 

@@ -1,6 +1,6 @@
 //! The mapped addresses, with neighbours joined. A search for room then skips the stacks of many threads in one step.
 
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::ops::Range;
 
 /// The start of each run of mapped addresses, by its end.

@@ -5,7 +5,7 @@ use crate::kernel::CallResult;
 use crate::kernel::base::ObjectId;
 use crate::kernel::files::InodeId;
 use crate::platform::{AddressSpace, MemoryMap, PAGE, SharedPages};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 

@@ -8,7 +8,7 @@ use super::{NetworkStack, SocketSlot};
 use crate::kernel::earlier;
 use crate::kernel::sockets::SocketCall;
 use libc::ETIMEDOUT;
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 
 #[derive(Default)]
 pub(super) struct ConnectionActivity {

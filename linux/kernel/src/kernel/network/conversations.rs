@@ -2,8 +2,8 @@
 //!
 //! Unlike the tap of a diagnostic replay it takes no stacks, so it is cheap enough for every run.
 
-use seedfast_sim::__private::{BTreeMap, Conversation, RequestPlace, StreamWrite};
 use seedfast_sim::explanation::{SocketChannel, SourceFrame, TrafficKind};
+use seedfast_sim::{BTreeMap, Conversation, RequestPlace, StreamWrite};
 
 /// Maximum number of bytes that are kept of one stream, and of all.
 const STREAM_BYTES: usize = 4 << 20;

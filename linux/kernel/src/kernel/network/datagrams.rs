@@ -10,7 +10,7 @@ use crate::kernel::sockets::SocketCall;
 use libc::*;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::codec::{Reader, Write};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::TrafficKind;
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

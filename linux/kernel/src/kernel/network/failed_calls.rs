@@ -12,7 +12,7 @@ use crate::kernel::ClusterProgress;
 use crate::kernel::caller::Caller;
 use crate::kernel::sockets::SocketCall;
 use libc::{EADDRINUSE, ECONNABORTED, ECONNREFUSED, ECONNRESET, EHOSTUNREACH, EIO, ENOSPC, ETIMEDOUT};
-use seedfast_languages::__private::{ErrorExcuse, refuses_service};
+use seedfast_languages::{ErrorExcuse, refuses_service};
 use seedfast_sim::Nanos;
 
 /// The errors that faults cause. `EPIPE` is one only on a socket.

@@ -8,8 +8,8 @@ use super::{NetworkStack, RemoteEnd, SocketSlot};
 use crate::kernel::sockets::SocketCall;
 use libc::ECONNRESET;
 use seedfast_boundary::{Instant, NodeId, ObservationKind};
-use seedfast_sim::__private::{KernelNotice, NOTICE, RequestFault, reset_sentence};
 use seedfast_sim::strike::ResetPoint;
+use seedfast_sim::{KernelNotice, NOTICE, RequestFault, reset_sentence};
 use std::ops::Range;
 
 /// A strike that waits for a request or a reply.

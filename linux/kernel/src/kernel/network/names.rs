@@ -13,7 +13,7 @@ use crate::platform::{DnsKey, DnsMessage, DnsRecord, DomainName, dns};
 use libc::{AF_INET, IPPROTO_TCP, SOCK_STREAM};
 use seedfast_boundary::Instant;
 use seedfast_boundary::random::Random;
-use seedfast_sim::__private::MissingEndpoint;
+use seedfast_sim::MissingEndpoint;
 use seedfast_sim::stream::{Pipe, StreamChunk};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

@@ -9,7 +9,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::sockets::SocketCall;
 use libc::*;
 use seedfast_boundary::checksum::xxh3_64;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;

@@ -11,9 +11,8 @@ use crate::kernel::ClusterProgress;
 use crate::kernel::progress::links::Disturbance;
 use crate::kernel::sockets::SocketCall;
 use seedfast_boundary::Kind;
-use seedfast_sim::__private::{BTreeMap, BTreeSet, LinkHealth};
-use seedfast_sim::Nanos;
 use seedfast_sim::stream::{StreamChunk, flag};
+use seedfast_sim::{BTreeMap, BTreeSet, LinkHealth, Nanos};
 
 /// The port that stands for all datagrams between two nodes.
 pub(super) const DATAGRAMS: u16 = 0;

@@ -10,9 +10,9 @@ use crate::kernel::sockets::{EncodedAddress, MessageFlags, OutgoingMessage, Rece
 use crate::kernel::{Awaited, CallResult};
 use libc::*;
 use seedfast_boundary::{Instant, NodeId, ObservationKind};
-use seedfast_sim::__private::{KernelNotice, MissingEndpoint};
 use seedfast_sim::explanation::TrafficKind;
 use seedfast_sim::stream::Pipe;
+use seedfast_sim::{KernelNotice, MissingEndpoint};
 use std::net::SocketAddr;
 
 impl InternetSocket {

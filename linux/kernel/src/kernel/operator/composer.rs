@@ -5,8 +5,8 @@ use super::commands::CommandPurpose;
 use crate::kernel::Kernel;
 use crate::kernel::base::MILLI;
 use crate::kernel::progress::TestRequest;
-use seedfast_languages::__private::PrintedError;
-use seedfast_sim::__private::FailureRecord;
+use seedfast_languages::PrintedError;
+use seedfast_sim::FailureRecord;
 
 pub const TEMPLATES: &str = "/opt/antithesis/test/v1";
 /// The beginning of the line with which a program asks for some seconds without faults.

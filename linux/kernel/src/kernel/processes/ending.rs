@@ -9,7 +9,7 @@ use crate::kernel::process::ProcessAttributes;
 use crate::kernel::signals::SentSignal;
 use crate::kernel::{Awaited, CallResult, CallStop, Kernel};
 use libc::*;
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 
 flags! {
     struct WaitOptions {

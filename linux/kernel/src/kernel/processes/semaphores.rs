@@ -11,7 +11,7 @@ use crate::kernel::threads::ThreadState;
 use crate::kernel::{Awaited, CallPhase, CallResult, Kernel};
 use crate::platform::{PlainData, sys_plain};
 use libc::*;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// The defaults of `SEMMSL`, `SEMMNI`, `SEMOPM` and `SEMVMX`.

@@ -1,6 +1,6 @@
 //! Estimates the CPU time of programs. The unit is a system call, so that every replay measures the same.
 
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::cell::{Cell, RefCell};
 
 /// What an outage is charged for each start of a program, beside its calls.

@@ -1,7 +1,7 @@
 //! Counts the faults that have kept the data of one node from another.
 
 use seedfast_boundary::NodeId;
-use seedfast_sim::__private::{BTreeMap, LinkHealth};
+use seedfast_sim::{BTreeMap, LinkHealth};
 use std::cell::RefCell;
 
 /// The faults on the path of some data.

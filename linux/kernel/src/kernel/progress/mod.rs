@@ -19,8 +19,7 @@ pub use readiness::RunReadiness;
 
 use crate::kernel::settings::ProgramRole;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::{BTreeMap, RunActivity};
-use seedfast_sim::Timed;
+use seedfast_sim::{BTreeMap, RunActivity, Timed};
 use std::cell::{Cell, OnceCell, RefCell};
 
 /// How far a run has come. A seed that continues a shared boot keeps this value, and replaces only the settings. So

@@ -2,7 +2,7 @@
 
 use super::composer::TestComposer;
 use seedfast_boundary::PeerSet;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 

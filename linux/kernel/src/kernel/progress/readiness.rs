@@ -2,7 +2,7 @@
 
 use crate::kernel::settings::{ReadinessRules, ReadySign};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::cell::{Cell, RefCell};
 
 /// The readiness of all nodes of a run.

@@ -1,7 +1,7 @@
 //! The strikes that wait in the kernels, and those that have had an effect.
 
 use seedfast_boundary::PeerSet;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::cell::{Cell, RefCell};
 
 /// A rule, and the number of syncs that succeed first.

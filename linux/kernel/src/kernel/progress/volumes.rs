@@ -3,7 +3,7 @@
 
 use libc::ucred;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 pub(in crate::kernel) enum VolumeMessage {
     /// A lock on a file was released.

@@ -9,7 +9,7 @@ use crate::kernel::base::arguments::CallArgument;
 use crate::kernel::descriptors::{IoBuffers, ObjectTable};
 use crate::kernel::{CallResult, Caller, Kernel};
 use libc::*;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::collections::VecDeque;
 use std::ops::Range;
 

@@ -1,6 +1,6 @@
 //! The crashes that a plan places at crash points.
 
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::deviation::CrashSeverity;
 
 /// The crash points of a run.

@@ -3,7 +3,7 @@
 use crate::kernel::base::MILLI;
 use crate::lifecycle::RestartPolicy;
 use crate::platform::Launch;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::rc::Rc;
 
 /// The settings of one node.

@@ -11,7 +11,7 @@ pub use readiness::{ReadinessRules, ReadySign};
 
 use crate::kernel::file_system::{CrashRules, FileSystem};
 use crate::platform::{FileContents, Launch};
-use seedfast_sim::__private::{RequestFault, RequestPlace};
+use seedfast_sim::{RequestFault, RequestPlace};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The thread switches that a plan asks for.
 
-use seedfast_sim::__private::BTreeMap;
-pub(crate) use seedfast_sim::__private::{SwitchTrigger, ThreadSwitch};
+use seedfast_sim::BTreeMap;
+pub(crate) use seedfast_sim::{SwitchTrigger, ThreadSwitch};
 use serde::{Deserialize, Serialize};
 
 pub const REACHES_WAKES: u64 = 2;

@@ -16,7 +16,7 @@ use super::processes::NodeProcess;
 use super::{Awaited, CallResult, Caller, Kernel};
 use crate::platform::{SignalInfo, sys_plain};
 use libc::*;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// From this signal on, every instance is queued. Of a lower one, at most one is pending.
 const FIRST_REAL_TIME: i32 = 32;

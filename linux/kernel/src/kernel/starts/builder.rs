@@ -18,7 +18,7 @@ use crate::platform::executable::templates;
 use crate::platform::{AddressSpace, Launch, ProgramMain, job_status, machine_files};
 use libc::*;
 use seedfast_boundary::random::Random;
-use seedfast_languages::__private::starts::{HOOK_DIRECTORY, HOOK_SIGNAL};
+use seedfast_languages::starts::{HOOK_DIRECTORY, HOOK_SIGNAL};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;

@@ -16,7 +16,7 @@ use crate::platform::executable::sys_process::FrozenProcess;
 use crate::platform::executable::templates::{self, SavedSpace};
 use crate::platform::{Launch, PathAspect, leave_nodes, machine_files};
 use seedfast_boundary::checksum::xxh3_64;
-use seedfast_languages::__private::starts::{TemplatePlan, TemplatePlanner, template_planner};
+use seedfast_languages::starts::{TemplatePlan, TemplatePlanner, template_planner};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::rc::Rc;

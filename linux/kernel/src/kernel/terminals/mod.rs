@@ -21,7 +21,7 @@ use libc::{
     EAGAIN, EBUSY, EIO, ENOSPC, ENXIO, ICANON, O_ACCMODE, O_NOCTTY, O_WRONLY, SIGTTIN, SIGTTOU, TOSTOP, VMIN,
     VTIME, makedev,
 };
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use sessions::TerminalSession;
 
 /// Number of bytes that can be ready for a read, in each direction.

@@ -10,8 +10,8 @@ use crate::kernel::{Kernel, SystemCall, pseudo};
 use crate::platform::{BreakpointSite, SiteSelection, exports};
 use libc::{MAP_SHARED, PROT_EXEC, PROT_READ, PROT_WRITE, REG_RIP, REG_RSP, SYS_mmap, SYS_shmat};
 use seedfast_boundary::random::mix;
-use seedfast_languages::__private::runtimes::{CodeKind, code_kind};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_languages::runtimes::{CodeKind, code_kind};
+use seedfast_sim::BTreeMap;
 
 /// The passes that a program has at first, and that each call adds.
 const FIRST_PASSES: u64 = 8_000;

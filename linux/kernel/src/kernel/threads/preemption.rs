@@ -9,7 +9,7 @@ use super::ThreadState;
 use crate::kernel::base::arguments::Dependent;
 use crate::kernel::calls::calls;
 use crate::kernel::{CallState, Kernel, SystemCall, pseudo};
-use seedfast_sim::__private::{BTreeMap, ProgramFault};
+use seedfast_sim::{BTreeMap, ProgramFault};
 
 use crate::kernel::settings::switches::{SwitchTrigger, ThreadSwitch};
 use crate::platform::{CodeOrigin, CodeSite, SiteKind};

@@ -2,7 +2,7 @@
 //! instead of waiting for them would always pass.
 
 use crate::kernel::{Kernel, SystemCall, pseudo};
-use seedfast_sim::__private::{BTreeMap, KernelNotice};
+use seedfast_sim::{BTreeMap, KernelNotice};
 
 /// The number of parts in which a thread loses its time. One stall at its start would often be waited out: some
 /// runtimes continue only when the new thread or program runs.

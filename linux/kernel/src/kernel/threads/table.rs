@@ -6,7 +6,7 @@ use crate::kernel::CallStop::Errno;
 use crate::kernel::{CallResult, CallState, SystemCall, earlier};
 use libc::ESRCH;
 use seedfast_boundary::{invariant, requires};
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy)]
 pub(in crate::kernel) enum ThreadState {

@@ -9,7 +9,7 @@ use crate::kernel::descriptors::{ObjectKind, ObjectTable};
 use crate::kernel::signals::SentSignal;
 use crate::kernel::{CallResult, Caller, Kernel};
 use libc::*;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The key of the timer of `alarm`. Those of the other interval timers lie below it, and those of POSIX timers above.
 const ALARM: i32 = -1;

@@ -5,7 +5,7 @@ use crate::kernel::base::ObjectId;
 use crate::kernel::descriptors::{ObjectKind, ObjectTable};
 use crate::kernel::network::TcpState;
 use crate::kernel::sockets::SocketOptions;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// One socket. An inode is 0 before `accept` and after `close`.
 pub(in crate::kernel) struct ListedUnixSocket<'a> {

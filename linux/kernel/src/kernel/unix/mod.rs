@@ -20,9 +20,8 @@ use crate::kernel::base::{FAILED, HUNG_UP, ObjectId, READ_ENDED, READABLE, WRITA
 use bridges::{BridgeRole, UnixBridge};
 use libc::*;
 use messages::UnixMessage;
-use seedfast_sim::__private::BTreeMap;
-use seedfast_sim::__private::MissingEndpoint;
 use seedfast_sim::explanation::{SocketChannel, TrafficKind};
+use seedfast_sim::{BTreeMap, MissingEndpoint};
 use std::collections::VecDeque;
 
 const FAMILY: [u8; 2] = (AF_UNIX as u16).to_ne_bytes();

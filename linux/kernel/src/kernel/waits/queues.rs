@@ -1,7 +1,7 @@
 //! The queues in which threads wait for events.
 
 use crate::kernel::base::Awaited;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// A thread, by the id of its process and its number there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,7 +10,7 @@ use crate::platform::results::lasting_result;
 use elf::endian::NativeEndian;
 use elf::{ElfBytes, abi};
 use seedfast_boundary::checksum::xxh3_64_with_seed;
-use seedfast_languages::__private::runtimes::{function_table, quiet_functions, switching_functions};
+use seedfast_languages::runtimes::{function_table, quiet_functions, switching_functions};
 use seedfast_sim::sorting::SharedSort;
 use std::io::BufRead;
 use std::ops::Range;

@@ -11,7 +11,7 @@ use crate::platform::processor::decode::DecodedInstruction;
 use crate::platform::{PAGE, USER_END};
 use libc::{REG_RDI, REG_RIP, REG_RSP, SIGTRAP, SIGVTALRM, TRAP_TRACE};
 use seedfast_boundary::checksum::xxh3_64;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 use std::hash::{DefaultHasher, Hasher};
 

@@ -5,7 +5,7 @@ use crate::platform::results::lasting_result;
 use elf::ElfStream;
 use elf::endian::NativeEndian;
 use seedfast_boundary::checksum::xxh3_64;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::fs::File;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

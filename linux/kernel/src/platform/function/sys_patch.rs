@@ -18,7 +18,7 @@ use crate::platform::processor::sites::{CodeOrigin, CodeSite, SiteKind};
 use crate::platform::sys_mappings::map;
 use crate::platform::{SystemCall, pseudo};
 use libc::*;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::cell::Cell;
 use std::{io, ptr};
 

@@ -108,7 +108,7 @@ fn report_panic(info: &PanicHookInfo<'_>) {
     let text = info.payload_as_str().unwrap_or("a panic without a message").to_owned();
     let (file, line, column) =
         info.location().map_or(("unknown", 0, 0), |place| (place.file(), place.line(), place.column()));
-    let path = seedfast_languages::__private::portable(file).to_owned();
+    let path = seedfast_languages::portable(file).to_owned();
     let arguments = [
         text.as_ptr() as usize,
         text.len(),

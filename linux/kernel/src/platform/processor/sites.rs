@@ -3,7 +3,7 @@
 use super::decode::{DecodedInstruction, LONGEST};
 use crate::platform::function::sys_code::{self, CodeFunction, PairSet};
 use seedfast_boundary::random::mix;
-use seedfast_languages::__private::runtimes::WELL_TESTED_CRATES;
+use seedfast_languages::runtimes::WELL_TESTED_CRATES;
 use seedfast_sim::sorting::SharedSort;
 use std::sync::OnceLock;
 

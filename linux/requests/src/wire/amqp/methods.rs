@@ -3,7 +3,7 @@
 use crate::wire::WireCursor;
 use crate::wire::text::escaped;
 use AmqpArgument::{Flags, Name, Number, Skip, Tag};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::ops::Range;
 
 const METHOD_FRAME: u8 = 1;

@@ -7,8 +7,8 @@ mod tests;
 use super::request::{DataAccess, TypedRequest, is_among};
 use super::{WireCursor, WireExchange, WireMessage};
 use methods::{AmqpMethod, ChannelId, methods};
-use seedfast_campaign::__private::AMQP;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_campaign::AMQP;
+use seedfast_sim::BTreeMap;
 use std::collections::VecDeque;
 
 /// The first bytes of a client. Some libraries announce the same protocol as 0-9.

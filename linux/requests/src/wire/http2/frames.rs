@@ -6,8 +6,8 @@ use crate::wire::text::escaped;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use compcol::hpack::{HeaderField, HpackDecoder};
-use seedfast_campaign::__private::mask_data;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_campaign::mask_data;
+use seedfast_sim::BTreeMap;
 use std::ops::Range;
 
 /// Types of frames.

@@ -2,7 +2,7 @@
 
 use crate::wire::WireCursor;
 use crate::wire::text::{LONGEST_TEXT, bounded, described, escaped, float};
-use seedfast_campaign::__private::is_secret_field;
+use seedfast_campaign::is_secret_field;
 
 /// Maximum depth of the documents that are read.
 const MAX_DEPTH: usize = 24;

@@ -9,8 +9,8 @@ use super::request::{DataAccess, TypedRequest, is_among};
 use super::text::{described, escaped};
 use super::{WireCursor, WireExchange, WireMessage};
 use bson::{BsonDocument, BsonValue, sized};
-use seedfast_campaign::__private::MONGODB;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_campaign::MONGODB;
+use seedfast_sim::BTreeMap;
 use std::ops::Range;
 
 const OP_REPLY: u64 = 1;

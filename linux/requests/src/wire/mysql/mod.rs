@@ -6,7 +6,7 @@ use super::sql::{SqlDialect, SqlRequest};
 use super::text::{LONGEST_TEXT, bounded};
 use super::{WireCursor, WireExchange, WireMessage, printable, sql};
 use seedfast_campaign::text::count;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use types::{MysqlType, binary, is_set, row};
 
 /// Capabilities. Those from bit 32 on are MariaDB's.

@@ -9,7 +9,7 @@ use super::sql::{SqlDialect, SqlRequest};
 use super::text::escaped;
 use super::{WireCursor, WireExchange, WireMessage, printable, sql};
 use seedfast_campaign::text::count;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 const CANCEL_REQUEST: usize = 80_877_102;
 /// The field of an error that has the code `duplicate_prepared_statement`.

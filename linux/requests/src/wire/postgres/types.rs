@@ -3,7 +3,7 @@
 use super::time;
 use crate::wire::text::{SHORT_BINARY, as_text, escaped, float};
 use crate::wire::{WireCursor, sql};
-use seedfast_campaign::__private::mask_data;
+use seedfast_campaign::mask_data;
 use std::net::IpAddr;
 
 /// Maximum depth of arrays, records and ranges. Each level may double the quotes.

@@ -7,7 +7,7 @@ use crate::cluster::file::values::{Mistake, ParseResult, TomlEntry, in_order};
 use crate::cluster::file::{apply, container, lifecycle, programs};
 use crate::kernel::ProgramRole;
 use seedfast_campaign::scenario_files::ScenarioSource;
-use seedfast_containers::__private::OpenArchives;
+use seedfast_containers::OpenArchives;
 use seedfast_containers::compose::{
     ComposePlace, ComposeProblem, ComposeProject, ServiceOmission, join_path, omissions,
 };

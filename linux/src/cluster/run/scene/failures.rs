@@ -4,9 +4,8 @@ use super::ProgramScene;
 use crate::kernel::ProgramRole;
 use crate::kernel::progress::TestKind;
 use crate::platform::{in_kernel, leave_nodes};
-use seedfast_harness::__private::{add_final_failures, history_failures};
-use seedfast_sim::__private::{FailureClass, FailureRecord, KernelNotice, NOTICE};
-use seedfast_sim::{Progress, Seen, Violation};
+use seedfast_harness::{add_final_failures, history_failures};
+use seedfast_sim::{FailureClass, FailureRecord, KernelNotice, NOTICE, Progress, Seen, Violation};
 use std::time::Duration;
 
 fn hang(invariant: &str, what: String) -> FailureRecord {

@@ -3,8 +3,7 @@
 use super::ProgramScene;
 use crate::cluster::suites::heal_delay;
 use crate::kernel::ClusterSettings;
-use seedfast_sim::__private::{RequestDeviation, RequestFault};
-use seedfast_sim::{Fault, Nanos, Plan};
+use seedfast_sim::{Fault, Nanos, Plan, RequestDeviation, RequestFault};
 
 impl ProgramScene {
     /// Whether the run so far is independent of the fault, the repeats and the delay of a plan.

@@ -9,8 +9,8 @@ use crate::stack::{NodeRoster, ScreenedNode};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Duration, NodeId, PeerSet};
-use seedfast_runtime::__private::conflicts;
-use seedfast_runtime::__private::identity::{
+use seedfast_runtime::conflicts;
+use seedfast_runtime::identity::{
     ClusterGeneration, ClusterLineage, FounderSerials, IdentityRecord, PlannedRestore, RestoreIntent,
 };
 use seedfast_runtime::journal::DeviceOrigin;

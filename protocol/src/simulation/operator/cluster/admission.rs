@@ -7,10 +7,9 @@ use crate::simulation::operator::changes::{MAX_OUTCOMES, MemberUpdate, outcomes}
 use crate::simulation::operator::client::{OperatorClient, OperatorGoal};
 use crate::simulation::operator::{ActionScope, RequestPurpose};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_harness::__private::FaultBudget;
-use seedfast_sim::__private::{OperatorStep, OperatorVerb};
+use seedfast_harness::FaultBudget;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos};
+use seedfast_sim::{Fault, Nanos, OperatorStep, OperatorVerb};
 
 impl OperatedCluster {
     /// Decides whether an entry of the plan takes effect now. `down` returns the nodes that are down or recovering.

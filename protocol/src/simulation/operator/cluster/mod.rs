@@ -13,11 +13,13 @@ use crate::simulation::nodes::{NodePhase, RunningNodes};
 use crate::simulation::phases::RunPhases;
 use crate::simulation::planner::ProtocolPlanner;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_harness::__private::FaultBudget;
-use seedfast_sim::__private::{FailureRecord, OperatorStep, OperatorVerb, OperatorWork, PlanKey};
+use seedfast_harness::FaultBudget;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{ClientId, ClientInput, ClientOutbox, Nanos, Plan};
+use seedfast_sim::{
+    ClientId, ClientInput, ClientOutbox, FailureRecord, Nanos, OperatorStep, OperatorVerb, OperatorWork,
+    Plan, PlanKey,
+};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;

@@ -7,11 +7,10 @@
 
 use super::OperationsDraft;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_harness::__private::RIVALS_TIMEOUTS;
+use seedfast_harness::RIVALS_TIMEOUTS;
 use seedfast_harness::sampler::MILLI;
-use seedfast_sim::__private::OperatorStep;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Fault, Nanos, Network, Timed};
+use seedfast_sim::{Fault, Nanos, Network, OperatorStep, Timed};
 use std::ops::Range;
 
 /// The share of these seeds that first make the size even. Only then can two single changes have disjoint majorities.

@@ -14,7 +14,7 @@ use seedfast_core::{
     Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Output, PeerSet, Process, Start,
     Step, TimerId, codec,
 };
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 pub(super) const HOME: Address = Address { cluster: ClusterId(7 << 64 | 9), group: GroupId(5), epoch: 0 };

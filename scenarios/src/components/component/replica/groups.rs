@@ -11,7 +11,7 @@ use seedfast_core::{
     Incarnation, Input, Kind, NodeId, Now, ObservationKind, OperationId, Outbox, Output, Process, Range,
     Start, Step, TimerId,
 };
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::cell::RefCell;
 use std::mem::take;
 use std::rc::Rc;

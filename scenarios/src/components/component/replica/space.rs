@@ -12,7 +12,7 @@ use seedfast_core::process::Room;
 use seedfast_core::random::Random;
 use seedfast_core::storage::Geometry;
 use seedfast_core::{Buffer, Process};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// The length of the largest batch.
 const LARGEST: u64 = 1 << 10;

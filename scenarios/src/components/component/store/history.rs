@@ -9,7 +9,7 @@ use crate::oracles::Verdict;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::random::Random;
 use seedfast_kv::{Command, Limits, Store};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// Checks that every kind of change aborts the watches before it and no others, also after a flush or a restart.
 pub(super) fn watches(random: &mut Random) -> Verdict {

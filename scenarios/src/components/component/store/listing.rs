@@ -9,7 +9,7 @@ use seedfast_core::groups::MAX_GROUPS;
 use seedfast_core::random::Random;
 use seedfast_kv::limits::{KEYS_EXAMINED, PAGE_BYTES, PAGE_KEYS, PATTERN_STEPS};
 use seedfast_kv::{Command, Error, Limits, Reply, ScanCursor};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 
 /// The steps of matching after which a page ends.

@@ -9,7 +9,7 @@ use crate::kernel::threads::ThreadState;
 use crate::kernel::{CallStop, Kernel, SystemCall, pseudo};
 use libc::*;
 use seedfast_boundary::Outbox;
-use seedfast_languages::__private::runtimes::ForcedCalls;
+use seedfast_languages::runtimes::ForcedCalls;
 
 /// An address without code. A jump to it ends a forced call.
 const RETURN_ADDRESS: usize = 8;

@@ -9,8 +9,8 @@ use super::place::relevant;
 use crate::kernel::Kernel;
 use crate::kernel::threads::ThreadState;
 use crate::platform::job_status;
-use seedfast_languages::__private::runtimes::{ScriptInspector, script_inspectors};
-use seedfast_languages::__private::{FrameOwner, OwnedFrame};
+use seedfast_languages::runtimes::{ScriptInspector, script_inspectors};
+use seedfast_languages::{FrameOwner, OwnedFrame};
 use seedfast_sim::explanation::{SourceFrame, ThreadSnapshot, WaitKind};
 use std::time::Duration;
 

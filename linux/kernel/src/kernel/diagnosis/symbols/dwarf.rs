@@ -9,7 +9,7 @@ use addr2line::gimli::{
 use elf::ElfBytes;
 use elf::endian::NativeEndian;
 use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
-use seedfast_languages::__private::{OwnedFrame, native_frame};
+use seedfast_languages::{OwnedFrame, native_frame};
 
 /// Maximum length of a section that is read. A file with a longer one has only its symbols.
 const LONGEST_SECTION: usize = 512 << 20;

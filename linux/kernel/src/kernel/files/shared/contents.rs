@@ -7,7 +7,7 @@ use crate::kernel::files::root::tree_inode;
 use crate::kernel::files::{InodeId, NodeFiles};
 use crate::kernel::settings::container::{FileOwner, SharedMount, VolumeOrigin};
 use crate::platform::machine_files;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;

@@ -4,7 +4,7 @@
 //! and `..`, `getcwd` and `EROFS` then depend on the path. What all nodes have in common is stored [`without_mount`].
 
 use crate::kernel::files::InodeId;
-use seedfast_sim::__private::{BTreeMap, TreeEntry};
+use seedfast_sim::{BTreeMap, TreeEntry};
 
 /// The directory, which no path reaches, whose entries are the roots of the volumes. Their inodes follow it.
 pub(in crate::kernel::files) const VOLUMES: InodeId = 1 << 62;

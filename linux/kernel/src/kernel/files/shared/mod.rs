@@ -18,7 +18,7 @@ use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::CallStop::Refused;
 use crate::kernel::{CallResult, CallStop};
 use seedfast_boundary::PeerSet;
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::cell::RefCell;
 use std::mem::swap;
 use std::path::{Path, PathBuf};

@@ -11,7 +11,7 @@ use crate::kernel::files::{FileCall, InodeId, NodeFiles};
 use crate::kernel::{Awaited, CallStop};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Completion, Failure, Incarnation, OperationId, Outbox};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::collections::VecDeque;
 use std::ops::{Range, RangeInclusive};
 

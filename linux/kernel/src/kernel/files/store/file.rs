@@ -3,7 +3,7 @@
 use super::Volume;
 use super::image::{FileChange, FileImage, PageVersion, pages_of};
 use crate::kernel::files::names::ChangeStamp;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// All bytes that a file can have.

@@ -1,7 +1,7 @@
 //! One state of a file, and the changes that lead from one state to the next.
 
 use crate::platform::{FileContents, FilePage};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;

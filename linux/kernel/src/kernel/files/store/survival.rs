@@ -13,7 +13,7 @@ use crate::kernel::file_system::CrashRules;
 use crate::kernel::files::InodeId;
 use crate::kernel::files::names::{ChangeStamp, Namespace};
 use seedfast_boundary::random::{Random, mix};
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
 use std::ops::Range;
 

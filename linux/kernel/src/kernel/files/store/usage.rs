@@ -8,7 +8,7 @@ use crate::kernel::files::names::ChangeStamp;
 use crate::kernel::files::shared::is_shared;
 use crate::kernel::files::{InodeId, NodeFiles};
 use crate::kernel::machine::MEMORY;
-use seedfast_sim::__private::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// The number of pages for which a disk has one inode, as with the default of `mke2fs`.
 const PAGES_PER_INODE: u64 = 4;

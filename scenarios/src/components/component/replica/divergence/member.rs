@@ -15,7 +15,7 @@ use seedfast_core::{
     Buffer, ConnectionId, ControlCommand, Geometry, Incarnation, Input, Instant, Kind, NodeId, Now, Outbox,
     Output, PeerSet, Process, Start, TimerId,
 };
-use seedfast_sim::__private::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 /// A journal that only long cases fill by half. No case reaches its quota, even with the shortest pieces.
 const LAYOUT: Options = Options { copy: 512, area: 96 << 10, segment: 16 << 10, segments: 6 };

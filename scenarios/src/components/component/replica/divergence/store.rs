@@ -2,8 +2,7 @@
 
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::{NodeId, WallTime};
-use seedfast_kv::__private::flip_bit;
-use seedfast_kv::{Command, Store};
+use seedfast_kv::{Command, Store, flip_bit};
 use std::cell::Cell;
 
 /// Setting this key makes the replicas whose ids are in the value differ, again whenever they replay the command.

@@ -21,7 +21,7 @@ use crate::kernel::processes::{INIT, InitKind, NodeProcess, ProcessFamily};
 use crate::kernel::settings::container::FileOwner;
 use TaskItem::{DescriptorDetails, Descriptors, Fixed, Magic, OfNode, Report, Strings, Threads, Top};
 use libc::{EACCES, EINVAL, ENOENT, ESRCH};
-use seedfast_sim::__private::BTreeSet;
+use seedfast_sim::BTreeSet;
 use view::TaskView;
 
 /// The lowest inode of a task.

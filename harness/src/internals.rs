@@ -1,33 +1,15 @@
-//! What only the crates of Seedfast need of this one. It may change in any release.
+//! What the other crates need of private state. As methods, these would show on the types that users see.
 
 use crate::checkers::{ClientHistory, ConsistencyModel, HistoryFile, MalformedHistory};
 use crate::judges::{Judges, LineSelector, LogJudge, LogLine, RunLog};
 use crate::printed::PrintedHistory;
 use crate::rules::StrikeTracker;
 use crate::sampler::Draws;
+use crate::{OperationWording, RuleSurface};
 use seedfast_boundary::{Instant, NodeId};
-use seedfast_sim::__private::FailureRecord;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{Fault, Schedule};
+use seedfast_sim::{FailureRecord, Fault, Schedule};
 use std::ops::Range;
-
-pub use crate::assumptions::budget::{FaultBudget, ImpairedNodes};
-pub use crate::assumptions::declared::FaultAssumptions;
-pub use crate::checkers::history::OperationWording;
-pub use crate::checkers::jepsen::syntax::history_value;
-pub use crate::checkers::verdict::{ModelJudge, check_history};
-pub use crate::process_spec::{ProcessObserver, ProcessSpec, SettingRanges};
-pub use crate::rules::drawing::{KernelFaults, RuleSurface};
-pub use crate::rules::failovers::{add_rolling_outage, replica_cut};
-pub use crate::rules::kinds::{FAILOVER, IDLE_ENDING, LONG_RUN, RIVALS_TIMEOUTS, SEED_KINDS, STEADY_ENDING};
-pub use crate::rules::lasting::draw_impairment;
-pub use crate::rules::programs::{SEED_CYCLE, default_strike, default_targets, is_quiet};
-pub use crate::rules::search::{ClientPattern, OperatorPattern, ProtocolSearch, SeedKind};
-pub use crate::rules::spec::FaultSpec;
-pub use crate::rules::triggers::triggered_schedule;
-pub use crate::timers::{TIMER_LENGTHS, TimerProfile, time_stretch};
-pub use crate::workloads::ending::{EndingProgress, WorkloadEnding};
-pub use crate::workloads::source::WorkloadSource;
 
 /// Whether a judge can fail at the end of a run because a line is missing.
 pub fn demands_lines(judges: &Judges) -> bool {
@@ -75,6 +57,7 @@ pub fn add_clients(schedule: &mut Schedule, draws: &Draws, clients: u8) {
 
 /// The beginning of the subject of the evidence about a fault rule.
 pub const RULE_SUBJECT: &str = "rule ";
+
 /// The beginning of the subject of the evidence about a role.
 pub const ROLE_SUBJECT: &str = "role ";
 

@@ -1,12 +1,8 @@
-//! What only the crates of Seedfast need of this one. It may change in any release.
+//! What passes between a process and its host beside inputs and outputs: notes, descriptions and limits.
 
 use crate::{ConnectionId, Incarnation, NodeId, OperationId, Outbox, PeerSet};
 use alloc::string::String;
 use alloc::vec::Vec;
-
-pub use crate::one_line::{breaks_line, one_line};
-pub use crate::prometheus::{MetricWriter, series_name};
-pub use crate::size::parse_size;
 
 /// The operation under which a turn describes the messages that it receives from its own node. Incarnations begin at 1.
 pub const OWN_MESSAGES: OperationId = OperationId { incarnation: Incarnation(0), number: 0 };
@@ -46,6 +42,7 @@ pub fn is_describing(out: &Outbox) -> bool {
 
 /// What the typed layers report to their host. It is no output, so traces and recordings do not contain it.
 #[derive(Debug)]
+#[expect(missing_docs, reason = "each variant describes its fields")]
 pub enum HostNote {
     /// A message has a valid checksum, and is no value of its type.
     Undecodable { from: NodeId, why: String },

@@ -1,35 +1,11 @@
-//! What only the other crates of Seedfast need. It may change in any release.
+//! What the other crates need of private state. As methods, these would show on the types that users see.
 
 use crate::id::OperationId;
-pub use crate::journal::position::{durable_position, read_range, stored_position};
 use crate::journal::{Journal, Recovery};
-pub use crate::monitoring::{MonitoringRoutes, serve_monitoring, transport_counters};
-pub use crate::native::connections::Connections;
-pub use crate::native::frame;
-pub use crate::native::passwords::{ClientRights, PasswordVerdict, VerdictDelay};
-pub use crate::native::serve::{HostResponder, RequestRoute, serve_client};
 use crate::outbox::Outbox;
 use crate::runtime::clients::{Clients, Connection, Limits};
 use crate::runtime::drive::Stop;
-pub use crate::transport::journals::supersedes;
-pub use crate::transport::mesh::claims::{
-    PeerScreen, PeerVerdict, PositionSink, ScreenedPeer, conflicts, screen_peers,
-};
-pub use crate::transport::mesh::directory::{MeshControl, PeerDirectory, open_without_registry};
-pub use crate::transport::mesh::failure::{DialFailure, last_dial};
-pub use crate::transport::mesh::{check_announcements, queue_overflows, report_queues};
-pub use crate::transport::registry::recorded_journals;
 use core::task::Poll;
-
-/// The nodes of a cluster with their addresses, as servers and clients are given them.
-pub mod cluster {
-    pub use crate::cluster::{CLIENTS_ABOVE, Cluster, ClusterMember, HostPort, name, node, replica};
-}
-
-/// The founding, the generation and the history of a node, and the rules that follow from them.
-pub mod identity {
-    pub use crate::identity::*;
-}
 
 /// Returns the limits under which the resident memory for clients stays within `limits.total`. The rest is for what is
 /// not counted: spare capacity, the allocator's gaps, and connections that are being closed.
@@ -71,6 +47,7 @@ pub async fn until_stopped(stop: &Stop) {
 
 /// Position of the verb in a request to a replica of `seedfast-core`, after the checksum and the version.
 pub const VERB_AT: usize = 9;
+
 /// The verbs of its queries.
 pub const QUERY_VERBS: [u8; 2] = [3, 6];
 
@@ -87,12 +64,19 @@ pub fn choose_incarnation(recovery: &mut Recovery, choose: fn(u32) -> u32) {
 
 /// The private methods of [`Journal`] with these names, for an owner that manages the space of the log itself.
 pub trait JournalInternals {
+    /// Size of the log in bytes.
     fn lap(&self) -> u64;
+    /// Whether `records` more bytes of records fit, if they may use all of the reserve.
     fn fits(&self, records: u64) -> bool;
+    /// Number of bytes of the records that are appended and not submitted.
     fn unsubmitted(&self) -> u64;
+    /// Whether every record is durable.
     fn is_log_idle(&self) -> bool;
+    /// Whether [`rewrite`](Self::rewrite) may be called after the next records were appended.
     fn may_rewrite(&self) -> bool;
+    /// Makes the records that were just appended the whole log. The caller has checked that they fit.
     fn rewrite(&mut self, promised: u64, out: &mut Outbox);
+    /// Returns the id of a new operation, on any device.
     fn next_operation(&mut self) -> OperationId;
     /// Sets the decided prefix that the next record may state.
     fn set_appended_decided(&mut self, decided: u64);
