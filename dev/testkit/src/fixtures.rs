@@ -1,4 +1,4 @@
-//! Reads what the programs of each release have stored (`fixtures/`, `docs/operating/formats.md`).
+//! Reads what the programs of each release have stored (`dev/fixtures/`, `docs/operating/formats.md`).
 
 use seedfast_core::codec::Reader;
 use std::fs;
@@ -14,7 +14,7 @@ pub type StoredExchange = (Vec<Vec<u8>>, Vec<u8>);
 
 /// Returns the directory with the sets of all releases.
 pub fn directory() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fixtures")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../fixtures")
 }
 
 /// Extracts an archive of data directories, such as `0.1.5/examples.tar.gz`, into `to`.

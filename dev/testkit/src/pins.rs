@@ -1,4 +1,4 @@
-//! Compares the runs of stored bundles and regressions with `fixtures/pins.txt`, whose header explains the table.
+//! Compares the runs of stored bundles and regressions with `dev/fixtures/pins.txt`, whose header explains the table.
 #![expect(clippy::disallowed_methods, reason = "a developer asks for the renewal through the environment")]
 
 use crate::fixtures;
@@ -67,7 +67,11 @@ pub fn assert_pinned<'a>(runs: impl IntoIterator<Item = (&'a str, &'a Pin)>) {
         file.set_len(0).and_then(|()| file.rewind()).expect("the table is writable");
         write!(file, "{header}\n\n{table}").expect("the table is writable");
     }
-    assert!(differences.is_empty(), "these runs differ from fixtures/pins.txt:\n{}", differences.join("\n"));
+    assert!(
+        differences.is_empty(),
+        "these runs differ from dev/fixtures/pins.txt:\n{}",
+        differences.join("\n")
+    );
 }
 
 /// Like [`assert_pinned`], for one report of `replay`.
@@ -88,10 +92,10 @@ pub fn assert_rows_of_releases<'a>(names: impl IntoIterator<Item = &'a str>) {
     let rows: BTreeSet<&str> = table.lines().map(|row| parse_row(row).0).filter(is_of_release).collect();
     let names: BTreeSet<&str> = names.into_iter().collect();
     let unused: Vec<_> = rows.difference(&names).collect();
-    assert!(unused.is_empty(), "no stored file has these rows of fixtures/pins.txt: {unused:?}");
+    assert!(unused.is_empty(), "no stored file has these rows of dev/fixtures/pins.txt: {unused:?}");
     // During a renewal, other tests may still be adding their rows.
     let missing: Vec<_> = names.difference(&rows).collect();
-    assert!(missing.is_empty() || is_renewing(), "fixtures/pins.txt lacks these rows: {missing:?}");
+    assert!(missing.is_empty() || is_renewing(), "dev/fixtures/pins.txt lacks these rows: {missing:?}");
 }
 
 fn is_renewing() -> bool {

@@ -36,7 +36,7 @@ fn mdbook() -> TaskResult<PathBuf> {
 
 fn build(mdbook: &Path) -> TaskResult {
     let copy = crate::newcomer::empty_directory("book")?;
-    shell::copy(&shell::root().join("book.toml"), &copy.path().join("book.toml"))?;
+    shell::copy(&shell::root().join("docs/book.toml"), &copy.path().join("book.toml"))?;
     let pages = copy_sources(&copy.path().join("docs"))?;
     let book = shell::target().join("book");
     let output = shell::output(shell::command(mdbook).arg("build").arg(copy.path()).arg("-d").arg(&book))?;

@@ -8,19 +8,19 @@ const TOOLS: &str = ".ci/javascript";
 
 /// The scripts of the picture that have no types. This list only shrinks.
 const UNCHECKED: [&str; 13] = [
-    "campaign/assets/colours.js",
-    "campaign/assets/data.js",
-    "campaign/assets/draw.js",
-    "campaign/assets/filter.js",
-    "campaign/assets/ground.js",
-    "campaign/assets/lanes.js",
-    "campaign/assets/main.js",
-    "campaign/assets/minimap.js",
-    "campaign/assets/panel.js",
-    "campaign/assets/pick.js",
-    "campaign/assets/scale.js",
-    "campaign/assets/state.js",
-    "campaign/assets/words.js",
+    "sim/campaign/assets/colours.js",
+    "sim/campaign/assets/data.js",
+    "sim/campaign/assets/draw.js",
+    "sim/campaign/assets/filter.js",
+    "sim/campaign/assets/ground.js",
+    "sim/campaign/assets/lanes.js",
+    "sim/campaign/assets/main.js",
+    "sim/campaign/assets/minimap.js",
+    "sim/campaign/assets/panel.js",
+    "sim/campaign/assets/pick.js",
+    "sim/campaign/assets/scale.js",
+    "sim/campaign/assets/state.js",
+    "sim/campaign/assets/words.js",
 ];
 
 pub(crate) fn run() -> TaskResult {
@@ -76,8 +76,10 @@ fn errors_of_checked_files(output: &str) -> String {
 mod tests {
     #[test]
     fn only_the_errors_of_unchecked_files_are_ignored() {
-        let (old, new) =
-            ("campaign/assets/main.js(1,2): error\n  why\n", "campaign/assets/new.js(3,4): error\n  how\n");
+        let (old, new) = (
+            "sim/campaign/assets/main.js(1,2): error\n  why\n",
+            "campaign/assets/new.js(3,4): error\n  how\n",
+        );
         let general = "error TS2688: Cannot find type definition file for 'node'.\n";
         assert_eq!(
             super::errors_of_checked_files(&[general, old, new, old].concat()),

@@ -318,7 +318,7 @@ fn each_layer_of_linux_uses_only_those_below_it() {
 fn each_room_of_campaign_uses_only_those_before_it() {
     let rooms = "base run store options traffic explore engine explain shrink show why play investigation report commands testing cli";
     let found = lines(rust(), |name, code| {
-        let Some(file) = name.strip_prefix("campaign/src/") else { return false };
+        let Some(file) = name.strip_prefix("sim/campaign/src/") else { return false };
         if !rooms.split(' ').any(|room| words(file).next() == Some(room)) {
             return !["lib.rs", "internals.rs", "compat/"].iter().any(|outside| file.starts_with(outside));
         }
@@ -376,7 +376,7 @@ fn invariants_are_numbered_once_in_one_table() {
     let known = invariants(&table);
     let mut unknown = Vec::new();
     let spoken = files(|name| {
-        let ours = ["boundary/", "runtime/", "core/", "harness/", "scenarios/", "spec/"]
+        let ours = ["boundary/", "runtime/", "core/", "sim/harness/", "scenarios/", "dev/spec/"]
             .iter()
             .any(|place| name.starts_with(place));
         ours && [".rs", ".tla", ".cfg", ".toml", ".list"].iter().any(|end| name.ends_with(end))

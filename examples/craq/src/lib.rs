@@ -11,7 +11,7 @@
 //!                        managers (Paxos)
 //! ```
 //!
-//! Two invariants make reads linearizable. The simulation and `spec/Craq.tla` check them under these names:
+//! Two invariants make reads linearizable. The simulation and `dev/spec/Craq.tla` check them under these names:
 //!
 //! - **replicated**: every serving member has each committed version of a key on its disk, or a newer one.
 //! - **leased**: a member serves a read or a version query only while the managers list it as serving.

@@ -1,4 +1,4 @@
-//! The data directories that the template of `seedfast new` has written with an earlier release (`fixtures/`).
+//! The data directories that the template of `seedfast new` has written with an earlier release (`dev/fixtures/`).
 
 use crate::processes::{Site, wait_for};
 use seedfast_testkit::fixtures;

@@ -1,4 +1,4 @@
-//! One-sided accepts at the follower (`docs/operating/rdma.md`, `spec/OneSided.tla`). It grants a ring on its second device to
+//! One-sided accepts at the follower (`docs/operating/rdma.md`, `dev/spec/OneSided.tla`). It grants a ring on its second device to
 //! the leader, which writes accepts into it by RDMA. A write that is durable there is a vote, although the follower has
 //! not seen it. The follower reads the ring later, and moves the votes into its journal.
 //!

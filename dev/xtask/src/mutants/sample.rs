@@ -20,12 +20,12 @@ pub(super) const LABELS: &str = "dev/xtask/equivalent.toml";
 const SOURCES: [&str; 8] = [
     "core/src/paxos",
     "core/src/groups",
-    "kv/src/store*",
-    "kv/src/table*",
-    "kv/src/expiry.rs",
-    "kv/src/snapshot.rs",
-    "kv/src/restore.rs",
-    "kv/src/value.rs",
+    "core/kv/src/store*",
+    "core/kv/src/table*",
+    "core/kv/src/expiry.rs",
+    "core/kv/src/snapshot.rs",
+    "core/kv/src/restore.rs",
+    "core/kv/src/value.rs",
 ];
 /// Beginnings of the names of files and functions that only test or describe the code.
 const NOT_MUTATED: [&str; 6] = ["tests", "properties", "observe", "describe", "sometimes", "fmt"];

@@ -1,7 +1,7 @@
 //! Checks the TLA+ specifications with `tla-checker` (no Java), and the inductive proof with IVy. They must hold with the
 //! expected number of states or obligations, and their broken variants must be rejected for the right reason.
 //!
-//! Each line of `spec/check.list` is a check: the arguments of `tla` or a proof, then the expected result.
+//! Each line of `dev/spec/check.list` is a check: the arguments of `tla` or a proof, then the expected result.
 //!
 //! ```text
 //! SingleSlot.tla : holds, 107791 states
@@ -66,7 +66,7 @@ pub(crate) fn run(args: &SpecArgs) -> TaskResult {
         println!("left out: the specification, which is as in the last release");
         return Ok(());
     }
-    let list = shell::read(&shell::root().join("spec/check.list"))?;
+    let list = shell::read(&shell::root().join("dev/spec/check.list"))?;
     let checks = chosen(&list, args.quick)?;
     // One installation compiles while the other downloads.
     let (checker, prover) = thread::scope(|scope| {
@@ -85,7 +85,7 @@ pub(crate) fn run(args: &SpecArgs) -> TaskResult {
     })?;
     let wrong = results.iter().filter(|is_expected| !**is_expected).count();
     if wrong > 0 {
-        failed(format!("{wrong} results differ from those that spec/check.list expects"))
+        failed(format!("{wrong} results differ from those that dev/spec/check.list expects"))
     } else {
         Ok(())
     }
@@ -101,7 +101,7 @@ fn chosen(list: &str, is_quick: bool) -> TaskResult<Vec<SpecCheck<'_>>> {
         }
         let Some((arguments, expected)) = parse(check) else {
             return failed(format!(
-                "spec/check.list: `{line}` does not end with ` : holds, N states`, ` : proved, N obligations` or \
+                "dev/spec/check.list: `{line}` does not end with ` : holds, N states`, ` : proved, N obligations` or \
                  ` : violates NAME`"
             ));
         };
@@ -124,7 +124,7 @@ fn parse(line: &str) -> Option<(Vec<String>, SpecOutcome)> {
 
 fn check_model(checker: &Path, arguments: &[String]) -> TaskResult<SpecOutcome> {
     let mut command = shell::command(checker);
-    command.current_dir(shell::root().join("spec")).args(arguments).arg("--json");
+    command.current_dir(shell::root().join("dev/spec")).args(arguments).arg("--json");
     let output = shell::output(&mut command)?;
     let text = String::from_utf8_lossy(&output.stdout);
     let object =

@@ -25,7 +25,7 @@ pub(super) fn prover() -> TaskResult<PathBuf> {
 }
 
 fn install() -> TaskResult<PathBuf> {
-    let tools = python::environment_with(&interpreter()?, "ivy", "spec/requirements.txt")?;
+    let tools = python::environment_with(&interpreter()?, "ivy", "dev/spec/requirements.txt")?;
     let prover = tools.join("bin/ivy_check");
     // IVy rewrites its parser's tables on its first run, which must not overlap with another run.
     let empty = directory().join("empty.ivy");
@@ -60,16 +60,16 @@ fn directory() -> PathBuf {
 
 /// Runs a line of the list: `FILE.ivy`, or `FILE.ivy --without RULE`.
 pub(super) fn check(prover: &Path, arguments: &[String]) -> TaskResult<SpecOutcome> {
-    let read = |file: &str| shell::read(&shell::root().join("spec").join(file));
+    let read = |file: &str| shell::read(&shell::root().join("dev/spec").join(file));
     let (name, text) = match arguments {
         [file] => (file.clone(), read(file)?),
         [file, flag, rule] if flag == "--without" => match without(&read(file)?, rule) {
             Some(text) => (format!("without-{rule}-{file}"), text),
-            None => return failed(format!("spec/{file} has no line that ends with `# rule: {rule}`")),
+            None => return failed(format!("dev/spec/{file} has no line that ends with `# rule: {rule}`")),
         },
         _ => {
             return failed(format!(
-                "spec/check.list: `{}` is not `FILE [--without RULE]`",
+                "dev/spec/check.list: `{}` is not `FILE [--without RULE]`",
                 arguments.join(" ")
             ));
         }

@@ -1,5 +1,5 @@
 //! Reads the protocol's events (`scenarios/src/judging/oracles/events.rs`), and writes them as a TLA+ module. The translation changes
-//! only the notation: every judgement is in `spec/Trace.tla`.
+//! only the notation: every judgement is in `dev/spec/Trace.tla`.
 
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -158,7 +158,7 @@ pub(super) fn parse(text: &str, limit: usize) -> Result<Vec<GroupEvents>, String
     if groups.is_empty() { Err("there are no events".into()) } else { Ok(groups) }
 }
 
-/// Returns the module that gives `spec/Trace.tla` these events. `remark` becomes its comment.
+/// Returns the module that gives `dev/spec/Trace.tla` these events. `remark` becomes its comment.
 pub(super) fn module(name: &str, remark: &str, events: &[ExportedEvent]) -> String {
     let voters = events.iter().flat_map(|event| event.voters.iter().flatten().copied());
     let nodes: BTreeSet<u32> = events.iter().filter_map(|event| event.node).chain(voters).collect();

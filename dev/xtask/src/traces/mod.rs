@@ -1,4 +1,4 @@
-//! Checks runs of the real replica against `spec/Trace.tla`: a model checker must walk each exported run to its end,
+//! Checks runs of the real replica against `dev/spec/Trace.tla`: a model checker must walk each exported run to its end,
 //! and must stop in each altered run at exactly the altered step.
 
 mod alterations;
@@ -82,7 +82,7 @@ pub(crate) fn run(args: &TracesArgs) -> TaskResult {
     println!("{accepted} of {} runs accepted; {cut} were too long to be walked to their end", runs.len());
     println!("the modules are in {}", shell::name(&walker.directory));
     if accepted < runs.len() {
-        return failed("spec/Trace.tla rejects the steps above");
+        return failed("dev/spec/Trace.tla rejects the steps above");
     }
     let groups: Vec<&WalkedGroup> = runs.iter().flatten().collect();
     print_kinds(&groups);
@@ -206,5 +206,5 @@ fn walk_altered(walker: &TraceWalker, runs: &[AlteredRun<'_>]) -> TaskResult {
     }
     let rejected: usize = counts.values().sum();
     println!("{rejected} of {} altered runs rejected at the altered step", runs.len());
-    if rejected == runs.len() { Ok(()) } else { failed("spec/Trace.tla allows the altered steps above") }
+    if rejected == runs.len() { Ok(()) } else { failed("dev/spec/Trace.tla allows the altered steps above") }
 }

@@ -33,7 +33,7 @@ impl TraceWalker {
         };
         let directory = shell::target().join("xtask/traces");
         for file in ["Trace.tla", "Trace.cfg"] {
-            shell::copy(&shell::root().join("spec").join(file), &directory.join(file))?;
+            shell::copy(&shell::root().join("dev/spec").join(file), &directory.join(file))?;
         }
         Ok(TraceWalker { checker, directory })
     }

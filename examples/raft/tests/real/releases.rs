@@ -1,4 +1,4 @@
-//! The data directories that the example has written with earlier releases (`fixtures/`).
+//! The data directories that the example has written with earlier releases (`dev/fixtures/`).
 
 use crate::nodes::RealNodes;
 use crate::{RAFT, connect, repeat_until};

@@ -1,4 +1,4 @@
-//! Selects the seeds of executables whose default faults are triggers (`harness/src/rules/programs.rs`).
+//! Selects the seeds of executables whose default faults are triggers (`sim/harness/src/rules/programs.rs`).
 
 use crate::cluster::{Cluster, ProgramSpec};
 use seedfast_harness::sampler::Draws;

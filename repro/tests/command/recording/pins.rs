@@ -1,4 +1,4 @@
-//! Stored bundles and regressions keep the verdicts and the traces that `fixtures/pins.txt` gives them.
+//! Stored bundles and regressions keep the verdicts and the traces that `dev/fixtures/pins.txt` gives them.
 
 use crate::fakes::read_text;
 use seedfast::bundle::Bundle;

@@ -1,4 +1,4 @@
-//! The recordings, hellos, bundles and campaigns that each release has written (`fixtures/`). `pins.rs` replays
+//! The recordings, hellos, bundles and campaigns that each release has written (`dev/fixtures/`). `pins.rs` replays
 //! the bundles.
 
 use crate::binary;

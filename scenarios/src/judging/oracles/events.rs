@@ -5,7 +5,7 @@
 //! line, `config`, has no node. A ballot `b` is an integer, round times 256 plus node; a slot `s` is an integer; a
 //! value `v` and a digest `d` are 16 hex digits, the value's XXH3-64.
 //!
-//! `cargo xtask traces` checks these lines against a TLA+ specification (`spec/README.md`).
+//! `cargo xtask traces` checks these lines against a TLA+ specification (`dev/spec/README.md`).
 //!
 //! Integers fit into 31 bits, except `t`, which needs up to 53, the `r` of `durable` in an old cluster, and ballots
 //! after a stray message has raised them. The order of the lines is the order of the steps, whatever `t` says. A

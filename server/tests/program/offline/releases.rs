@@ -1,4 +1,4 @@
-//! The data directories and backups that each release has written (`fixtures/`).
+//! The data directories and backups that each release has written (`dev/fixtures/`).
 
 use crate::common::{Cluster, Node, ask, command, contents, free_ports, new_node, wait_until};
 use seedfast_core::client::{Response, Status};

@@ -1,6 +1,6 @@
 //! The store returns the same replies as the model, command by command.
 
-#[path = "../../../../../kv/tests/store/common.rs"]
+#[path = "../../../../../core/kv/tests/store/common.rs"]
 mod generators;
 
 use super::*;

@@ -8,7 +8,7 @@ fn main() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     // Only `cargo package` writes this file. What lies beside a package is not ours.
     let is_packed = package.join("Cargo.toml.orig").exists();
-    let root = package.parent().filter(|_| !is_packed).unwrap_or(package);
+    let root = package.ancestors().nth(2).filter(|_| !is_packed).unwrap_or(package);
     let mut files = Vec::new();
     // A published package has no core beside it, and cargo would rerun this in every build for a missing path.
     for directory in [root.join("runtime/src"), root.join("core/src"), package.join("src")]

@@ -2,7 +2,7 @@
 //!
 //! [`picture`] collects the trace's contents ([`messages`] from sender to receiver, [`causes`] for the happens-before
 //! relation, [`spans`] of faults, [`steps`] of the protocol as the scene describes them), [`columns`] encodes it
-//! compactly, and [`page`] inserts it into the template of `campaign/assets/`.
+//! compactly, and [`page`] inserts it into the template of `sim/campaign/assets/`.
 
 mod actions;
 pub(crate) mod anomaly;

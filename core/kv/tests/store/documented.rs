@@ -4,7 +4,7 @@ use seedfast_core::runtime::clients;
 use seedfast_kv::resp::table::{Argument, COMMANDS, Spec};
 use seedfast_kv::{Limits, limits, resp, server};
 
-const PAGE: &str = include_str!("../../../docs/operating/commands.md");
+const PAGE: &str = include_str!("../../../../docs/operating/commands.md");
 
 fn argument(argument: &Argument) -> String {
     let join = |between| argument.inner.iter().map(self::argument).collect::<Vec<_>>().join(between);

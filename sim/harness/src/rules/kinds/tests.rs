@@ -3,7 +3,7 @@
 use super::{SEED_ADDITIONS, SEED_KINDS};
 use crate::rules::search::{SeedCondition, SeedShare};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/protocols/search.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/protocols/search.md");
 
 fn row(name: &str, share: &SeedShare, requires: &[SeedCondition], summary: &str) -> String {
     let per_mille = 1000 * (share.range.end - share.range.start) / share.total;

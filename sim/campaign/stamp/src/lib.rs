@@ -12,11 +12,11 @@ use std::process::Command;
 /// The folders of the simulator's crates that can change a trace.
 const SIMULATOR: &[&str] = &[
     "boundary",
-    "typed",
+    "boundary/typed",
     "sim",
-    "harness",
-    "campaign",
-    "containers",
+    "sim/harness",
+    "sim/campaign",
+    "linux/containers",
     "linux/languages",
     "linux/kernel",
     "linux/requests",
@@ -24,32 +24,37 @@ const SIMULATOR: &[&str] = &[
     "host",
 ];
 /// Those that the built-in scenarios add.
-const SCENARIOS: &[&str] = &["runtime", "core", "kv", "runtime-sim", "scenarios", "repro"];
+const SCENARIOS: &[&str] = &["runtime", "core", "core/kv", "runtime-sim", "scenarios", "repro"];
 
 /// Identifies the simulator alone. The commit is the one at which these sources were first built.
 pub fn simulator() {
-    stamp(SIMULATOR, false);
+    stamp("sim/campaign", SIMULATOR, false);
 }
 
 /// Identifies the simulator, the built-in scenarios and the current commit.
 pub fn command() {
-    stamp(&[SIMULATOR, SCENARIOS].concat(), true);
+    stamp("repro", &[SIMULATOR, SCENARIOS].concat(), true);
 }
 
-fn stamp(crates: &[&str], follows_commits: bool) {
+/// `folder` is where the package of the build script lies in the workspace.
+fn stamp(folder: &str, crates: &[&str], follows_commits: bool) {
     let compiler = std::env::var("RUSTC").ok().and_then(|rustc| output(Command::new(rustc).arg("--version")));
     let package =
         PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it for build scripts"));
     // Only `cargo package` writes this file.
     let [commit, dirty, sources, lock] = match package.join("Cargo.toml.orig").exists() {
         true => of_package(&package),
-        false => of_workspace(package.parent().unwrap_or(&package), crates, follows_commits),
+        false => of_workspace(workspace_of(&package, folder), crates, follows_commits),
     };
     let parts =
         [("COMMIT", commit), ("DIRTY", dirty), ("COMPILER", compiler), ("SOURCES", sources), ("LOCK", lock)];
     for (name, value) in parts {
         println!("cargo::rustc-env=SEEDFAST_{name}={}", value.as_deref().unwrap_or("unknown"));
     }
+}
+
+fn workspace_of<'a>(package: &'a Path, folder: &str) -> &'a Path {
+    package.ancestors().nth(Path::new(folder).components().count()).unwrap_or(package)
 }
 
 /// Returns the commit, whether it was changed, and the hashes of the sources and of the lock file.
@@ -149,4 +154,17 @@ fn fnv(parts: impl IntoIterator<Item = Vec<u8>>) -> String {
         }
     }
     format!("{hash:016x}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_stamped_folder_has_sources() {
+        let root = workspace_of(Path::new(env!("CARGO_MANIFEST_DIR")), "sim/campaign/stamp");
+        for folder in [SIMULATOR, SCENARIOS].concat() {
+            assert!(root.join(folder).join("src/lib.rs").is_file(), "{folder} has moved");
+        }
+    }
 }

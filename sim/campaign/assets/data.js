@@ -1,5 +1,5 @@
 'use strict';
-// The data that campaign/src/show/columns.rs encodes, unpacked into typed arrays and indexes.
+// The data that sim/campaign/src/show/columns.rs encodes, unpacked into typed arrays and indexes.
 
 /** Base64 of a raw deflate stream, as text. */
 async function inflate(base64) {
