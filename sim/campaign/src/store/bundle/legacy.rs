@@ -1,4 +1,4 @@
-//! Reads bundles up to format 8. What it returns is a bundle like any other, with the hash that this build gives its plan.
+//! Reads bundles up to format 8. A file becomes a bundle like any other, with the hash that this build gives its plan.
 
 use super::{Bundle, hash_of_text, plan_hash, read_plan};
 use crate::store::caught_panics;
@@ -22,7 +22,8 @@ pub(super) fn parse(text: &str, format: i64) -> Result<Bundle, String> {
     bundle.plan = stored.into_plan();
     bundle.tolerate_earlier_panics();
     if is_unedited {
-        bundle.renew_hash()?;
+        bundle.plan_hash =
+            plan_hash(&bundle.scenario, bundle.seed, &bundle.plan).map_err(|why| why.to_string())?;
     }
     if bundle.has_edited_triggers() {
         let schedule = &bundle.plan.schedule;
@@ -36,12 +37,14 @@ pub(crate) fn hash(scenario: &str, seed: u64, plan: &LegacyPlan) -> Option<Strin
     Some(hash_of_text(scenario, seed, &toml::to_string(plan).ok()?))
 }
 
-/// Reads a bundle within the state of a campaign of any format. Nobody edits that file, so its hash is not checked.
+/// Reads a bundle within the state of a campaign of any format.
+///
+/// It keeps the stored hash, which is the key of its failure in `reports.json`. Only the build that wrote a campaign
+/// resumes it, so an old hash is never checked, nor written to a new bundle.
 pub(crate) fn read_saved<'de, D: Deserializer<'de>>(from: D) -> Result<Bundle, D::Error> {
     let mut bundle = Bundle::deserialize(from)?;
     if bundle.format < super::FORMAT {
         bundle.tolerate_earlier_panics();
-        bundle.renew_hash().map_err(Error::custom)?;
     }
     Ok(bundle)
 }
@@ -60,10 +63,5 @@ impl Bundle {
         if caught_panics::may_have_tolerated(&self.plan, self.verdict.as_ref()) {
             caught_panics::tolerate(&mut self.plan);
         }
-    }
-
-    fn renew_hash(&mut self) -> Result<(), String> {
-        self.plan_hash = plan_hash(&self.scenario, self.seed, &self.plan).map_err(|why| why.to_string())?;
-        Ok(())
     }
 }
