@@ -34,6 +34,9 @@ fn is_limit(timed: &Timed, end: Nanos) -> bool {
 impl Schedule {
     /// Keeps only the faults that meet a condition, also among the parts of strikes and the limits of triggers.
     ///
+    /// A strike has to meet it as a whole, and then each of its [parts](StrikeEffect::parts). A strike that loses some
+    /// parts becomes a group of the others, and one that loses all is removed.
+    ///
     /// ```
     /// # use seedfast_sim::{Fault, Schedule};
     /// # let mut schedule = Schedule::default();
@@ -46,13 +49,21 @@ impl Schedule {
                 rule.limits.retain(&mut is_kept);
                 rule.removed_limits += drawn - rule.limits.len();
             }
-            match &mut timed.fault {
-                Fault::Strike(PlannedStrike { effect: StrikeEffect::Faults(parts), .. }) => {
-                    parts.retain(&mut is_kept);
-                    !parts.is_empty()
-                }
-                fault => is_kept(fault),
+            // The wrapper is no strike of the user's, so only the fault within it counts.
+            let is_wrapper = timed.fault.unwrapped().is_some();
+            if !is_wrapper && !is_kept(&timed.fault) {
+                return false;
             }
+            let Fault::Strike(strike) = &mut timed.fault else { return true };
+            let mut parts = strike.effect.parts();
+            let before = parts.len();
+            parts.retain(&mut is_kept);
+            if parts.len() == before {
+                return true;
+            }
+            let has_parts = !parts.is_empty();
+            strike.effect = StrikeEffect::Faults(parts);
+            has_parts
         });
     }
 
@@ -204,5 +215,37 @@ mod tests {
         edited.edit(|listed| listed.retain_faults(is_kept));
         assert_eq!(direct, schedule(&[CUT], 1));
         assert_eq!(edited, direct);
+    }
+
+    fn retained(effect: StrikeEffect, is_kept: impl FnMut(&Fault) -> bool) -> Vec<Timed> {
+        let mut schedule = Schedule { faults: vec![strike(effect)], ..Schedule::default() };
+        schedule.retain_faults(is_kept);
+        schedule.faults
+    }
+
+    #[test]
+    fn retain_faults_reaches_the_links_of_partitions() {
+        let split = StrikeEffect::Split { sides: [vec![0], vec![1]], lasts: 5 };
+        let hold = StrikeEffect::Hold { sides: [vec![0], vec![1]], lasts: 5 };
+        let ring = StrikeEffect::Ring { order: vec![0, 1, 2, 3, 4], lasts: 5 };
+        let is_of_link = |fault: &Fault| matches!(fault, Fault::Sever { .. } | Fault::Clog { .. });
+        for effect in [split.clone(), hold, ring] {
+            assert_eq!(retained(effect.clone(), |fault| *fault != CRASH), [strike(effect.clone())]);
+            assert!(retained(effect, |fault| !is_of_link(fault)).is_empty());
+        }
+        let rest = StrikeEffect::Faults(vec![Fault::Sever { from: 1, to: 0, lasts: 5 }]);
+        assert_eq!(retained(split, |fault| *fault != CUT), [strike(rest)]);
+    }
+
+    #[test]
+    fn retain_faults_removes_a_whole_group_but_no_plain_fault_at_the_end_of_a_rule() {
+        assert!(retained(StrikeEffect::Faults(vec![CRASH]), Fault::is_plain).is_empty());
+
+        let is_group = |fault: &Fault| fault.effect().is_some_and(StrikeEffect::is_group);
+        let mut expected = schedule(&[CRASH, CUT], 0);
+        let mut edited = expected.clone();
+        expected.faults.remove(1);
+        edited.edit(|listed| listed.retain_faults(|fault| !is_group(fault)));
+        assert_eq!(edited, expected);
     }
 }
