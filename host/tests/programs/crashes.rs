@@ -88,11 +88,31 @@ fn a_crash_strikes_a_recovery_and_a_client_finds_its_server_after_the_warm_up() 
     };
     let client = || drop(std::net::TcpStream::connect("a:80").unwrap());
     let cluster = calm().programs("a", 1, server).audit_disk(|| println!("audit")).clients("b", 1, client);
-    let commands = [(0, "power off after 2"), (500, "kill after 1 in the next start"), (600, "signal 9")];
-    let faults = commands.map(|(at, text)| (at, Fault::Control { target: NODE_0, command: text.into() }));
+    let faults = [
+        (0, crash_in_write(Loss::Power, 2, false)),
+        (500, crash_in_write(Loss::Process, 1, true)),
+        (600, signal_fault(9)),
+    ];
     for seed in 0..8 {
         let ran = run_with(&cluster, seed, &faults);
         assert_eq!(ran.printed(), ["audit"]);
         assert_eq!(ran.lines.iter().filter(|line| line.contains("killed by")).count(), 3, "{:#?}", ran.lines);
+    }
+}
+
+#[test]
+fn a_fault_of_a_program_that_is_written_as_a_command_is_refused() {
+    use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+
+    let cluster = calm().clients("a", 1, || sleep(1));
+    for command in ["kill after 3", "power off after 3 in the next start", "signal 9"] {
+        let alone = Fault::Control { target: NODE_0, command: command.into() };
+        let group = Fault::Strike(PlannedStrike::new(0, StrikeEffect::Faults(vec![alone.clone()])));
+        for fault in [alone, group] {
+            let mut plan = cluster.plan(0);
+            plan.schedule.faults.push(Timed { at: 0, fault });
+            let refusal = cluster.scene(&plan, 0).err().unwrap();
+            assert!(refusal.contains("write `Fault::Program`"), "{refusal}");
+        }
     }
 }

@@ -153,10 +153,9 @@ fn equal_datagrams_of_one_instant_have_their_own_fates() {
 
 /// Returns each way in which a program is restarted, in the same incarnation or in a new one.
 fn restarts() -> [Fault; 4] {
-    let command = |text: &str| Fault::Control { target: NODE_0, command: text.into() };
     [
-        command("signal 9"),
-        command("power off after 0"),
+        signal_fault(9),
+        crash_in_write(Loss::Power, 0, false),
         crash(Loss::Process, Some(0)),
         crash(Loss::Power, Some(0)),
     ]

@@ -129,7 +129,7 @@ fn a_kill_falls_between_the_truncation_and_the_write() {
         sleep(500);
         fs::write("file", "new").unwrap();
     }
-    let kill = Fault::Control { target: NODE_0, command: "kill after 1".into() };
+    let kill = crash_in_write(Loss::Process, 1, false);
     let cluster = calm().programs("a", 1, main).file("file", "old");
     assert_eq!(run_with(&cluster, 1, &[(100, kill)]).printed(), [r#""old""#, r#""""#]);
 }

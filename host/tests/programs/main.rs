@@ -113,6 +113,19 @@ fn crash(loss: seedfast_sim::Loss, restart_after: Option<u64>) -> Fault {
     Fault::Crash { target: NODE_0, loss, cut: seedfast_sim::Cut::Now, restart_after }
 }
 
+fn to_program(fault: seedfast_sim::ProgramFault) -> Fault {
+    Fault::Program { target: NODE_0, fault }
+}
+
+fn signal_fault(number: u8) -> Fault {
+    to_program(seedfast_sim::ProgramFault::Signal { number })
+}
+
+fn crash_in_write(loss: seedfast_sim::Loss, changes: u8, is_for_next_start: bool) -> Fault {
+    let crash = seedfast_sim::AimedCrash { loss, changes, is_for_next_start };
+    to_program(seedfast_sim::ProgramFault::CrashInWrite(crash))
+}
+
 const NODE_0: seedfast_sim::Target = seedfast_sim::Target::Node(0);
 
 fn sleep(millis: u64) {

@@ -55,7 +55,7 @@ fn a_stream_breaks_as_tcp_does() {
         (crash(Loss::Power, None), "Err(TimedOut)"),
         // The machine has forgotten the connection, which the client learns only when it sends.
         (crash(Loss::Power, Some(MILLI)), "Err(ConnectionReset)"),
-        (Fault::Control { target: NODE_0, command: "signal 9".into() }, "Ok(0)"),
+        (signal_fault(9), "Ok(0)"),
     ];
     for (fault, expected) in cases {
         assert_eq!(run_with(&cluster, 1, &[(500, fault)]).printed(), ["ConnectionRefused", expected]);

@@ -1,9 +1,9 @@
 //! What the evidence says about faults: whether they met a request, and whether they had an effect.
 
-use crate::{MILLI, NODE_0, calm, sleep};
+use crate::{MILLI, NODE_0, calm, crash_in_write, sleep};
 use seedfast_host::prelude::*;
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{Fault, Outcome, RunRequest, Timed};
+use seedfast_sim::{Fault, Loss, Outcome, RunRequest, Timed};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
@@ -68,8 +68,8 @@ fn a_crash_within_a_write_counts_as_an_effect() {
             sleep(500);
         }
     };
-    for (command, effect) in [("kill after 1", "crash"), ("power off after 1", "power-loss")] {
-        let fault = Fault::Control { target: NODE_0, command: command.into() };
+    for (loss, effect) in [(Loss::Process, "crash"), (Loss::Power, "power-loss")] {
+        let fault = crash_in_write(loss, 1, false);
         let effects = outcome(&calm().programs("db", 1, writer), &fault, &[1_000]).effects;
         assert_eq!(effects.get(effect), Some(&1), "{effects:?}");
     }

@@ -70,7 +70,7 @@ fn a_server_that_handles_sigterm_and_does_not_exit_is_killed() {
         unsafe { libc::signal(libc::SIGTERM, handler as *const () as usize) };
         sleep(60_000);
     }
-    let terminate = Fault::Control { target: NODE_0, command: "signal 15".into() };
+    let terminate = to_program(seedfast_sim::ProgramFault::Terminate);
     let ran = run_with(&calm().programs("a", 1, main), 1, &[(500, terminate)]);
     assert_eq!(ran.lines[2..], ["handled 15", "[seedfast] killed by SIGKILL", "[seedfast] started"]);
 }

@@ -95,7 +95,7 @@ fn the_wall_clock_jumps_and_a_paused_program_oversleeps() {
 
 #[test]
 fn a_signal_without_a_handler_ends_a_server_which_then_restarts() {
-    let terminate = Fault::Control { target: NODE_0, command: "signal 15".into() };
+    let terminate = to_program(seedfast_sim::ProgramFault::Terminate);
     let ran = run_with(&calm().programs("a", 1, || sleep(60_000)), 1, &[(500, terminate)]);
     let expected = ["started", "received signal 15", "killed by signal 15", "started"];
     assert_eq!(ran.lines, expected.map(|line| format!("[seedfast] {line}")));

@@ -5,7 +5,10 @@ mod plans;
 
 use seedfast_host::prelude::*;
 use seedfast_scenarios::full_stack::servers::{MEMBERS, NATIVE, NODES, ShippedServers};
-use seedfast_sim::{Cut, Fault, Impairment, Loss, NoTrace, Outcome, Place, Plan, RunRequest, Target, Timed};
+use seedfast_sim::{
+    AimedCrash, Cut, Fault, Impairment, Loss, NoTrace, Outcome, Place, Plan, ProgramFault, RunRequest,
+    Target, Timed,
+};
 
 const REPLICA: [&str; 6] = ["--id", "{instance}", "--cluster", MEMBERS, "--data", "/data/kv"];
 const REPLACEMENT: &[&str] = &["--replacement"];
@@ -78,8 +81,8 @@ fn an_interrupted_format_is_repeated() {
     let cluster = shipped(&[], REPLACEMENT);
     for changes in (0..40).step_by(3) {
         let kill = |node| {
-            let command = format!("kill after {}", changes + node);
-            Timed { at: 1, fault: Fault::Control { target: Target::Node(node), command } }
+            let crash = AimedCrash { loss: Loss::Process, changes: changes + node, is_for_next_start: false };
+            ProgramFault::CrashInWrite(crash).timed(1, node)
         };
         assert_eq!(run_with(&cluster, (0..NODES).map(kill)).broken, None, "after {changes} changes");
     }

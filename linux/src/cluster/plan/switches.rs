@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::kernel::settings::crashes::CrashPointPlan;
 use crate::kernel::settings::switches::{REACHES_WAKES, SwitchPlan};
 use seedfast_harness::sampler::Draws;
+use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{CommandReceiver, Plan, PlanKey, ProgramFault, Target, Timed, command_mistake};
 use std::borrow::Cow;
 
@@ -57,8 +58,11 @@ impl Cluster {
                 Some(Target::Node(node)) if *at == 0 && node < plan.schedule.nodes => Some(node),
                 _ => None,
             };
-            if let Some(advice) = command_mistake(fault, CommandReceiver::Kernel) {
-                return Err(format!("cannot {fault}: {advice}"));
+            let parts = fault.effect().map(StrikeEffect::parts).unwrap_or_default();
+            for part in parts.iter().chain([fault]) {
+                if let Some(advice) = command_mistake(part, CommandReceiver::Kernel) {
+                    return Err(format!("cannot {part}: {advice}"));
+                }
             }
             let Some(placed) = fault.program().filter(|own| own.is_placed()) else { continue };
             let node =
