@@ -19,7 +19,7 @@ fn walk(directory: &Path) -> Vec<PathBuf> {
         let name = entry.file_name().to_string_lossy().into_owned();
         if !entry.path().is_dir() {
             files.push(entry.path());
-        } else if !name.starts_with('.')
+        } else if (!name.starts_with('.') || name == ".github")
             && !["target", "seedfast-failures", "node_modules", "installed"].contains(&&*name)
         {
             files.extend(walk(&entry.path()));

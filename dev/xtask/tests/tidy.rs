@@ -320,9 +320,9 @@ fn each_room_of_campaign_uses_only_those_before_it() {
     let found = lines(rust(), |name, code| {
         let Some(file) = name.strip_prefix("sim/campaign/src/") else { return false };
         if !rooms.split(' ').any(|room| words(file).next() == Some(room)) {
-            return !["lib.rs", "internals.rs", "compat/"].iter().any(|outside| file.starts_with(outside));
+            return !["lib.rs", "internals.rs"].iter().any(|outside| file.starts_with(outside));
         }
-        !file.ends_with("tests.rs") && points_upwards(&format!("compat {rooms}"), file, code)
+        !file.ends_with("tests.rs") && points_upwards(rooms, file, code)
     });
     none(found, "write `crate::ROOM::..` with an earlier room, or move the code");
 }

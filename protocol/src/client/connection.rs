@@ -8,7 +8,6 @@ use crate::stack::{INTRODUCE, greeting};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::{Duration, Instant, NodeId, SessionId};
 use seedfast_runtime::frame::{put_request, take_answer};
-use seedfast_runtime::identity::ClusterLineage;
 use seedfast_typed::MALFORMED_REQUEST;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -104,14 +103,11 @@ impl<T: ClientRuntime> NodeDialer<T> {
         };
         connection.send(INTRODUCE, deadline).await?;
         let response = connection.receive_frame(deadline).await?;
-        if response == MALFORMED_REQUEST {
+        if response == MALFORMED_REQUEST || NodeIntroduction::lacks_lineage(&response) {
             return Err(rejected(TOO_OLD));
         }
         let introduction = NodeIntroduction::decode(&response)
             .ok_or_else(|| rejected("its introduction has an unknown format: use a newer client"))?;
-        if introduction.lineage == ClusterLineage::unstated() {
-            return Err(rejected(TOO_OLD));
-        }
         Ok((connection, introduction))
     }
 

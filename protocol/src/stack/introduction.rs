@@ -78,6 +78,11 @@ impl NodeIntroduction {
         )
     }
 
+    /// Whether these bytes are an introduction without a lineage, as from a release before 0.1.7.
+    pub(crate) fn lacks_lineage(bytes: &[u8]) -> bool {
+        str::from_utf8(bytes).is_ok_and(|text| text.starts_with(TITLE) && line(text, "formed").is_none())
+    }
+
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (fields, shapes) =
             str::from_utf8(bytes.strip_prefix(TITLE.as_bytes())?).ok()?.split_once("\n\n")?;
@@ -85,7 +90,7 @@ impl NodeIntroduction {
             cluster: ClusterId(u128::from_str_radix(line(fields, "cluster")?, 16).ok()?),
             name: line(fields, "name").map(str::to_owned),
             founders: line(fields, "founders")?.parse().ok()?,
-            lineage: ClusterLineage::parse(fields).unwrap_or_else(ClusterLineage::unstated),
+            lineage: ClusterLineage::parse(fields)?,
             obstacle: line(fields, "unavailable").map(str::to_owned),
             internal: fields
                 .lines()

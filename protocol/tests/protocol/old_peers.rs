@@ -52,12 +52,11 @@ fn relay(mut source: TcpStream, mut sink: TcpStream, from: &[u8], to: &[u8]) -> 
 }
 
 #[test]
-fn a_client_refuses_a_node_without_an_introduction_or_a_founding() {
+fn a_client_refuses_a_node_without_an_introduction_or_a_lineage() {
     let site = Site::new();
     let _node = site.serve(0, "");
     let port = site.port + 1000;
-    for (from, to) in [(&b"introduce yourself"[..], &b"a malformed thing!"[..]), (b"founding:", b"grounding")]
-    {
+    for (from, to) in [(&b"introduce yourself"[..], &b"a malformed thing!"[..]), (b"formed:", b"farmed:")] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let relayed = listener.local_addr().unwrap().port();
         thread::spawn(move || {

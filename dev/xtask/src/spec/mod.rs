@@ -62,7 +62,7 @@ pub(crate) struct SpecArgs {
 
 /// Runs all lines of the list, as many at the same time as there are processors, and prints each when it is done.
 pub(crate) fn run(args: &SpecArgs) -> TaskResult {
-    if args.changed && crate::last_release::has_same("spec") {
+    if args.changed && crate::last_release::has_same("dev/spec") {
         println!("left out: the specification, which is as in the last release");
         return Ok(());
     }

@@ -1,7 +1,6 @@
 //! Faults that a seed of any kind may get too. None of them is worse than what the default rules draw.
 
 use super::drawing::ScheduleDraft;
-use super::search::ProtocolSearch;
 use super::shapes::shuffle;
 use super::{FaultShape, RuleSurface};
 use crate::sampler::{Draw, MILLI, SECOND};
