@@ -1,6 +1,6 @@
 //! Every scenario of the library passes, has the effects that it describes, and is deterministic.
 
-use crate::common::{run, run_plan};
+use crate::common::{run, run_plan, saved_plan};
 use seedfast_scenarios::efficacy::Efficacy;
 use seedfast_scenarios::full_stack::{CONNECTIONS, FULL_STACK};
 use seedfast_scenarios::library::{
@@ -162,7 +162,7 @@ fn plans_that_found_bugs_pass() {
         (&NO_GOOD_COPY, 188, include_str!("../plans/no-good-copy-188.json")),
     ];
     for (scenario, seed, plan) in broke {
-        let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+        let plan = saved_plan(plan);
         let outcome = run_plan(&mut world, scenario, &plan, seed);
         assert_eq!(outcome.broken, None, "{} {seed}", scenario.name());
     }
@@ -172,7 +172,7 @@ fn plans_that_found_bugs_pass() {
 #[test]
 fn a_removed_member_may_be_outgrown() {
     let plan = include_str!("../plans/rdma-1775980281214.json");
-    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let plan = saved_plan(plan);
     let outcome = run_plan(&mut World::new(), &RDMA, &plan, 1_775_980_281_214);
     assert_eq!(outcome.broken, None);
     assert!(outcome.probes.contains_key("peer-snapshot-too-large"));
@@ -182,7 +182,7 @@ fn a_removed_member_may_be_outgrown() {
 #[test]
 fn a_group_that_has_lost_every_snapshot_need_not_serve() {
     let plan = include_str!("../plans/no-good-copy-734672323.json");
-    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let plan = saved_plan(plan);
     let outcome = run_plan(&mut World::new(), &NO_GOOD_COPY, &plan, 734_672_323);
     assert_eq!(outcome.broken, None);
     assert!(outcome.probes.contains_key("votes-below-damaged-snapshot"));
@@ -192,7 +192,7 @@ fn a_group_that_has_lost_every_snapshot_need_not_serve() {
 #[test]
 fn a_leader_may_ignore_an_offer_beyond_its_proposals() {
     let plan = include_str!("../plans/everything-3963769791.json");
-    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let plan = saved_plan(plan);
     assert_eq!(run_plan(&mut World::new(), &EVERYTHING, &plan, 3_963_769_791).broken, None);
 }
 
@@ -200,7 +200,7 @@ fn a_leader_may_ignore_an_offer_beyond_its_proposals() {
 #[test]
 fn a_candidate_that_counts_on_a_hung_device_is_given_up() {
     let plan = include_str!("../plans/everything-77004233.json");
-    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let plan = saved_plan(plan);
     let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, 77_004_233);
     assert_eq!(outcome.broken, None);
     assert!(outcome.probes.contains_key("candidate-given-up"));
@@ -210,7 +210,7 @@ fn a_candidate_that_counts_on_a_hung_device_is_given_up() {
 #[test]
 fn a_leader_stays_if_its_device_is_as_slow_as_the_others() {
     let plan = include_str!("../plans/everything-18042382212329.json");
-    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let plan = saved_plan(plan);
     for seed in [1, 172, 18_042_382_212_329] {
         let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, seed);
         assert_eq!(outcome.broken, None, "{seed}");
@@ -224,7 +224,7 @@ fn followers_do_without_the_snapshot_of_a_leader_whose_device_is_slow_or_hangs()
     let plan = include_str!("../plans/everything-87926832034676.json");
     for impairment in [r#"{"devices-slow":100}"#, r#""devices-hang""#] {
         let plan = plan.replace(r#"{"devices-slow":100}"#, impairment);
-        let plan: Plan = serde_json::from_str(&plan).expect("the saved plan is complete");
+        let plan = saved_plan(&plan);
         for seed in [20, 44, 303, 660, 87_926_832_034_676] {
             let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, seed);
             assert_eq!(outcome.broken, None, "{impairment} {seed}");
@@ -237,7 +237,7 @@ fn followers_do_without_the_snapshot_of_a_leader_whose_device_is_slow_or_hangs()
 #[test]
 fn a_damaged_snapshot_is_replaced_while_the_state_is_at_its_quota() {
     let plan = include_str!("../plans/everything-44990819846452.json");
-    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let plan = saved_plan(plan);
     let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, 44_990_819_846_452);
     assert_eq!(outcome.broken, None);
     assert!(outcome.probes.contains_key("over-quota"));
@@ -261,7 +261,7 @@ fn a_store_that_reports_no_size_serves_and_fits_near_its_quota() {
         (5_551_067, include_str!("../plans/everything-5551067.json")),
     ];
     for (seed, plan) in plans {
-        let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+        let plan = saved_plan(plan);
         assert_eq!(run_plan(&mut World::new(), &EVERYTHING, &plan, seed).broken, None, "{seed}");
     }
 }
@@ -269,7 +269,7 @@ fn a_store_that_reports_no_size_serves_and_fits_near_its_quota() {
 #[test]
 fn a_vote_that_a_rewrite_copies_has_not_left_the_region_too_early() {
     let plan = include_str!("../plans/everything-81436478001386.json");
-    let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let plan = saved_plan(plan);
     let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, 81_436_478_001_386);
     assert_eq!(outcome.broken, None);
     assert!(outcome.probes.contains_key("log-rewritten"));
@@ -282,7 +282,7 @@ fn a_full_store_that_reports_no_size_is_not_taken_for_overloaded() {
         (22_485_893_016_339, include_str!("../plans/everything-22485893016339.json")),
         (70_002_520_215_140, include_str!("../plans/everything-70002520215140.json")),
     ] {
-        let plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+        let plan = saved_plan(plan);
         let outcome = run_plan(&mut World::new(), &EVERYTHING, &plan, seed);
         assert_eq!(outcome.broken, None, "{seed}");
         assert!(outcome.probes.contains_key("over-quota"), "{seed}");
@@ -311,7 +311,7 @@ fn plans_with_small_areas_reach_the_quota() {
 #[test]
 fn an_overloaded_group_misses_its_deadlines_and_meets_them_with_a_larger_journal() {
     let (mut world, plan) = (World::new(), include_str!("../plans/everything-81000.json"));
-    let mut plan: Plan = serde_json::from_str(plan).expect("the saved plan is complete");
+    let mut plan = saved_plan(plan);
     let mut violated = |journal_kib, seed| {
         plan.workload.insert("journal-kib".into(), journal_kib);
         Some(run_plan(&mut world, &EVERYTHING, &plan, seed).broken?.violation.invariant)

@@ -1,6 +1,6 @@
 //! One-sided accepts in the simulated world: what they cost, and that campaigns reach their hard cases.
 
-use crate::common::{run, run_plan};
+use crate::common::{run, run_plan, saved_plan};
 use seedfast_core::paxos::wire::kind;
 use seedfast_scenarios::library::{EVERYTHING, RDMA, STEADY};
 use seedfast_sim::trace::{EventKind, Memory, RemoteAction, TraceReader, TurnCause};
@@ -62,7 +62,7 @@ fn a_follower_with_a_persistent_region_is_woken_only_for_a_reply_that_the_leader
 /// A checkpoint made a promise durable before the votes from the region, and a loss of power then took them.
 #[test]
 fn votes_of_the_region_are_durable_before_the_promise_rises() {
-    let plan = serde_json::from_str(include_str!("../plans/everything-45566.json")).expect("it is complete");
+    let plan = saved_plan(include_str!("../plans/everything-45566.json"));
     assert_eq!(run_plan(&mut World::new(), &EVERYTHING, &plan, 45_566).broken, None);
 }
 
