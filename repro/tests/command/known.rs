@@ -186,7 +186,7 @@ fn a_kept_failure_is_tried_first_against_the_current_code() {
     for (damaged, sentence) in [
         (contents.split("[failure]").next().unwrap(), "not a valid regression"),
         ("<<<<<<< HEAD", "line 1"),
-        (&contents.replace("format 1", "format 4"), "use the build that wrote it"),
+        (&contents.replace("format 3", "format 4"), "use the build that wrote it"),
     ] {
         scratch.put(file, damaged);
         run(one).exits(2).notes(file).notes(sentence);
@@ -210,6 +210,19 @@ fn stored_regressions_and_known_failures_are_still_read() {
     let replay = stored(&["replay", &out.file(&bundle)]);
     assert_replay_pinned("campaigns/known/t1-ceac30.regression", &replay.out);
     stored(&["merge", "."]).exits(0).prints("regressions  1 known").prints("no new failure (1 known)");
+}
+
+#[test]
+fn a_stored_regression_of_format_3_fails_until_its_program_is_fixed() {
+    let stored = read_text(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns/lossy-format-3.regression"));
+    assert!(stored.contains("seedfast regression, format 3"), "{stored}");
+    let scratch = lossy("known-format-3");
+    std::fs::create_dir_all(scratch.file("seedfast-regressions/c")).unwrap();
+    scratch.put("seedfast-regressions/c/stored.regression", stored);
+    let run = || in_directory(&scratch, "run c.toml --seeds 0..1 --no-shrink");
+    run().exits(1).prints("BROKEN  1 of 1 regression: created once");
+    scratch.put("store.sh", read_text(scratch.file("store.sh")).replace(">id;", ">id; sync;"));
+    run().exits(0).prints("regressions  1 held");
 }
 
 #[test]

@@ -77,6 +77,7 @@ fn bundles_of_built_in_scenarios_keep_their_verdicts_and_traces() {
         "explored/toy-double-vote-schedule-14.repro",
         "format-7/toy-double-vote-26.repro",
         "format-8/toy-double-vote-26.repro",
+        "format-9/toy-double-vote-26.repro",
         "pasted-format-2.repro",
     ];
     bundles.extend(of_tests.map(bundle_of_test));

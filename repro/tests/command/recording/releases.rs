@@ -168,7 +168,7 @@ fn bundles_of_formats_7_and_8_keep_the_meaning_of_every_kind_of_fault() {
         let bundle = Bundle::read(path.as_ref()).unwrap();
         // The hash covers every field of every fault.
         let again = Bundle::new(&bundle.scenario, bundle.seed, bundle.plan.clone(), None).unwrap();
-        assert_eq!(again.plan_hash, bundle.plan_hash);
+        assert_eq!(again.plan_hash, bundle.plan_hash, "format {format}");
         assert_eq!(Bundle::from_text(&again.to_text().unwrap(), "it").unwrap(), again);
     }
 }

@@ -27,7 +27,7 @@ fn example(name: &str, seed: u64, most: usize) -> Example {
     let mut scene = execute::scene(scenario, seed, &plan).expect("a valid plan");
     scene.collect_events();
     let mut memory = Memory::default();
-    let outcome = World::new().run(seed, &&plan.schedule, &mut *scene, &mut memory);
+    let outcome = World::new().run(seed, &plan.schedule, &mut *scene, &mut memory);
     let lines = scene.events();
     let words = Descriptions::of(scenario, seed, &plan);
     let picture = Picture::of(
