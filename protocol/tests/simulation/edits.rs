@@ -90,12 +90,34 @@ fn edited_schedules_of_a_protocol_keep_their_traces() {
             .edit_schedule(move |schedule, _| edit(schedule))
             .max_message_delay(Duration::from_millis(400))
     };
-    expect![[r#""#]].assert_eq(&digests(protocol));
+    expect![[r#"
+        deae486c21199f06  none
+        32c648e2d6d2ce34  remove crashes
+        c066c040dc860dbd  remove plain faults
+        56b734a73fd935b6  halve durations
+        cc34ae776dc84db1  halve times
+        4883fb40c978aca3  move the heal
+        d4440e0f475076c9  swap nodes
+        5b9614314bedb54f  add commands
+        1329e8f832ee416c  reverse
+    "#]]
+    .assert_eq(&digests(protocol));
 }
 
 #[test]
 fn edited_schedules_of_a_process_cluster_keep_their_traces() {
-    expect![[r#""#]].assert_eq(&digests(|edit| cluster(edit).rule("own", own_rule())));
+    expect![[r#"
+        ebfb2c950b968989  none
+        8bb2817ac0638eb6  remove crashes
+        70dcf7212cc67ecb  remove plain faults
+        110ea01f510373ad  halve durations
+        adceb4effa03fe16  halve times
+        b168b07c80905c09  move the heal
+        72fd1afac2e3be78  swap nodes
+        8cf45b8eafdadb17  add commands
+        20dae7b040432fa8  reverse
+    "#]]
+    .assert_eq(&digests(|edit| cluster(edit).rule("own", own_rule())));
 }
 
 fn is_crash(fault: &Fault) -> bool {

@@ -11,7 +11,7 @@ fn toy_double_vote_26_t1() {
 format = 9
 scenario = "toy"
 seed = 26
-plan_hash = "55c4911021f7fcce"
+plan_hash = "461f453658eb468a"
 [verdict]
 invariant = "T1"
 what = "n1 decided 0, and n0 decided 1"

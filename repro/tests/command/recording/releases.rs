@@ -160,10 +160,10 @@ fn a_stored_rate_determines_the_seeds_of_a_fix_and_without_one_it_is_undecided()
 }
 
 #[test]
-fn bundles_of_formats_7_and_8_keep_the_meaning_of_every_kind_of_fault() {
+fn bundles_from_format_7_on_keep_the_meaning_of_every_kind_of_fault() {
     use seedfast::bundle::Bundle;
 
-    for format in [7, 8] {
+    for format in 7..=9 {
         let path = format!("{}/tests/campaigns/bundle-format-{format}.repro", env!("CARGO_MANIFEST_DIR"));
         let bundle = Bundle::read(path.as_ref()).unwrap();
         // The hash covers every field of every fault.
