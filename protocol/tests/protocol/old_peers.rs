@@ -1,4 +1,5 @@
 //! Nodes that were built with a release before 0.1.7.
+#![expect(clippy::disallowed_methods, reason = "the stand-ins for old nodes run on threads")]
 
 use crate::processes::{Site, wait_for};
 use seedfast_boundary::{ClusterId, NodeId};
@@ -69,7 +70,7 @@ fn a_client_refuses_a_node_without_an_introduction_or_a_lineage() {
         });
         site.expect(
             &format!("status --cluster 0=127.0.0.1:{}/{relayed} --id 0 --timeout 60s", site.port),
-            1,
+            3,
             ADVICE,
         );
     }

@@ -116,7 +116,7 @@ fn a_backoff_gets_a_racing_clock_and_time_to_recover() {
 }
 
 #[test]
-fn duplicates_stay_rare_without_assumptions_or_late_messages() {
+fn duplicates_are_frequent_in_some_seeds_even_without_assumptions() {
     let protocol = gossip(Quirk::None, 100).faults(&[FaultFamily::Messages]);
-    assert!(schedules(&protocol).all(|schedule| schedule.network.duplication <= 20_000));
+    assert!(schedules(&protocol).any(|schedule| schedule.network.duplication == 300_000));
 }

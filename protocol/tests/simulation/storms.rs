@@ -89,13 +89,18 @@ fn an_explosion_ends_early_at_any_factor() {
 
 #[test]
 fn chatty_protocols_hold() {
-    let undeclared = echoing(EchoPattern::Accumulating, 2);
-    let allowed = undeclared.clone().sizes([2]).allow_storms();
-    for protocol in [echoing(EchoPattern::Window, 2), echoing(EchoPattern::Gossip, 2), undeclared, allowed] {
+    let allowed = echoing(EchoPattern::Accumulating, 2).allow_storms();
+    for protocol in [echoing(EchoPattern::Window, 2), echoing(EchoPattern::Gossip, 2), allowed] {
         let outcome = run(&protocol, 0);
         assert_eq!(outcome.broken, None);
         assert!(outcome.delivered > 150_000, "{}", outcome.delivered);
     }
+}
+
+#[test]
+fn a_protocol_without_assumptions_has_storms() {
+    let outcome = run(&echoing(EchoPattern::Accumulating, 2), 0);
+    assert!(outcome.broken.unwrap().violation.what.contains(" 100000 were caused only by other messages"));
 }
 
 #[test]

@@ -153,7 +153,7 @@ fn a_rule_that_can_inject_nothing_is_refused() {
             r#"kind = "pause", target = { node = 0 }, sampled = false, lasts = "1s""#,
             "permit none of its `actions`",
         ),
-        (r#"kind = "heal""#, "neither the heal nor a command can be a limit"),
+        (r#"kind = "heal""#, "a limit is a plain fault, and neither the heal nor a command"),
         (&LIMIT.replace("node = 0", "node = 2"), "there is no node 2"),
     ] {
         let rule =

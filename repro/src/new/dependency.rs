@@ -88,8 +88,8 @@ fn find_checkout(given: Option<&Path>, directory: &Path) -> Result<PathBuf, User
 fn usable_checkout(path: &Path) -> Option<PathBuf> {
     let manifest: toml::Table = std::fs::read_to_string(path.join("Cargo.toml")).ok()?.parse().ok()?;
     let protocol = manifest.get("workspace")?.get("dependencies")?.get("seedfast-protocol")?;
-    let is_usable =
-        protocol.get("version")?.as_str()? == VERSION && protocol.get("path")?.as_str()? == "protocol";
+    let is_usable = protocol.get("version")?.as_str()?.strip_prefix('=')? == VERSION
+        && protocol.get("path")?.as_str()? == "protocol";
     path.canonicalize().ok().filter(|_| is_usable)
 }
 

@@ -190,16 +190,14 @@ fn tests_go_before_compose_and_are_never_dropped_silently() {
 }
 
 #[test]
-fn the_words_after_two_dashes_are_a_command_or_the_directory() {
+fn the_words_after_two_dashes_are_a_command() {
     let drafted = |line| in_directory(&project(&[("api/main.py", "")]), &format!("init --no-trial {line}"));
     drafted("-- MODE=a;b uv run pytest --deselect=a[1]")
         .exits(0)
         .prints("`MODE='a;b' pytest --deselect='a[1]'`");
-    drafted("--no-suite -- api").exits(0).prints("seedfast run api/cluster.toml");
+    drafted("--no-suite api").exits(0).prints("seedfast run api/cluster.toml");
     drafted("-- ").exits(2).notes("needs the command");
-    // A word is a command only if that program exists, and the machine need not have pytest.
-    let with_pytest = project(&[(".venv/bin/pytest", "")]);
-    in_directory(&with_pytest, "init --no-trial --no-suite -- pytest").exits(2).notes("no --no-suite");
+    drafted("--no-suite -- pytest").exits(2).notes("no --no-suite");
 }
 
 #[test]
@@ -364,15 +362,6 @@ class Shop(unittest.TestCase):
     let draft = read_text(scratch.file("api/cluster.toml"));
     assert_in_order(&draft, &["../.env", r#"MAIL_MODE = "console""#, r#"SECRET_KEY = "placeholder"#]);
     assert!(!draft.contains("private") && !draft.contains(".envrc"), "{draft}");
-}
-
-#[test]
-fn one_word_after_the_dashes_is_a_directory_unless_it_is_a_program() {
-    for (word, directory) in [("new", "new"), ("-a/b", "-a/b"), ("sh", "."), ("./all", "."), ("own", ".")] {
-        let scratch = project(&[("all", "#!/bin/sh"), (".venv/bin/own", "#!/bin/sh")]);
-        in_directory(&scratch, &format!("init --no-trial -- {word}")).exits(0);
-        assert!(scratch.0.join(directory).join("cluster.toml").exists(), "{word}");
-    }
 }
 
 #[test]

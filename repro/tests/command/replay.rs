@@ -287,7 +287,7 @@ fn a_bundle_is_kept_when_another_failure_takes_its_name() {
     for (from, to) in [
         ("flawed = 1", "flawed = 2"),
         ("invariant = \"", "invariant = \"other "),
-        ("format = ", "format = 9"),
+        ("format = ", "format = 99"),
     ] {
         let former = paths.each_ref().map(|path| {
             std::fs::rename(edit(path, from, to), path).unwrap();

@@ -246,7 +246,7 @@ fn a_known_failure_covers_one_key_unless_its_pattern_has_none() {
     make_known(&scratch, &in_directory(&scratch, &format!("{EXPLORE} --json")).json()["signatures"]);
     put_tests(&scratch, &[&views, &balance]);
     in_directory(&scratch, EXPLORE).exits(1).prints("on key balance$").prints(": 1 finding");
-    scratch.put("c.toml", read_text(scratch.file("c.toml")).replace(", on key views", ""));
+    scratch.put("c.toml", read_text(scratch.file("c.toml")).replace(", on key views$", ""));
     in_directory(&scratch, EXPLORE).exits(0);
 }
 

@@ -234,7 +234,7 @@ impl ArmedRule {
                 let delays =
                     some_peers.map(|to| Deviation::Message { from: node, to, skip: 0, delay }.into());
                 let parts: Vec<Fault> = delays.chain(crash).collect();
-                return (!parts.is_empty()).then(|| StrikeEffect::Faults(parts));
+                return (!parts.is_empty()).then_some(StrikeEffect::Faults(parts));
             }
             TriggerAction::Isolate | TriggerAction::Pause => vec![self.limited(action, node, outage)?],
             TriggerAction::Hold => {

@@ -134,7 +134,7 @@ impl ProtocolPlanner<'_> {
         {
             let target = Target::Node(shuffled(nodes, draw)[0].0);
             let loss = Fault::Impair { target, how: Impairment::Down, lasts: None };
-            insert(schedule, draw.between(end / 2, end), loss.into());
+            insert(schedule, draw.between(end / 2, end), loss);
         }
     }
 

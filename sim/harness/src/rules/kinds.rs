@@ -228,7 +228,7 @@ pub const LONG_RUN: SeedAddition = SeedAddition {
     name: "a long run",
     share: SeedShare { key: "long seed", range: 0..1, total: 250 },
     requires: &[],
-    summary: "the time and the devices grow sixteenfold, unless you have set `faults_for`, `device_size`, a deadline or a \
+    summary: "the time and the devices grow sixteenfold, unless you have set `faults_for`, `device_size`, `edit_schedule`, a deadline or a \
               rule with a time",
     draw: None,
 };
