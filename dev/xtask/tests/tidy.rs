@@ -138,7 +138,9 @@ fn processes_are_described_in_technical_terms() {
     let mut found = Vec::new();
     let exempt = [file!(), "LICENSE"];
     for (name, text) in files(|name| !exempt.iter().any(|part| name.contains(part))) {
-        let text = text.to_lowercase();
+        // The upgrade steps have to name these two former fields.
+        let former = ["`peers_heard`", "`lives`"].into_iter().filter(|_| name == "CHANGELOG.md");
+        let text = former.fold(text.to_lowercase(), |text, field| text.replace(field, ""));
         for (number, line) in text.lines().enumerate() {
             let word = line.split(|c: char| !c.is_alphabetic()).find(|word| vague.contains(word));
             found.extend(word.map(|word| format!("{name}:{}: {word}", number + 1)));
