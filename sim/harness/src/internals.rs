@@ -36,12 +36,12 @@ pub fn add_final_failures(judge: &LogJudge, end: Instant, failures: &mut Vec<Fai
     judge.add_final_failures(end, failures);
 }
 
-/// Prepares the rules for one run, as [`StrikeTracker::new`] does.
+/// Prepares the rules for one run.
 pub fn strike_tracker(surface: &RuleSurface<'_>, schedule: &Schedule) -> Result<StrikeTracker, String> {
     StrikeTracker::of_run(surface, schedule)
 }
 
-/// Adds the evidence of the rules, as [`StrikeTracker::evidence`] does.
+/// Adds the evidence of the rules.
 pub fn add_rule_evidence(
     tracker: &StrikeTracker,
     evidence: &mut Evidence,
