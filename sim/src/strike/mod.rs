@@ -217,18 +217,10 @@ impl StrikeEffect {
     pub fn parts(&self) -> Vec<Fault> {
         match self {
             Self::Faults(faults) => faults.clone(),
-            _ => self.link_faults(),
-        }
-    }
-
-    /// Returns the faults of single links that it consists of.
-    fn link_faults(&self) -> Vec<Fault> {
-        match self {
             Self::Split { sides, lasts } => links::split(sides, *lasts),
             Self::Hold { sides, lasts } => links::hold(sides, *lasts),
             Self::Ring { order, lasts } => links::ring(order, *lasts),
-            Self::Faults(_)
-            | Self::Quiet { .. }
+            Self::Quiet { .. }
             | Self::Wipe { .. }
             | Self::Action { .. }
             | Self::Kill { .. }
