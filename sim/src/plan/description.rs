@@ -25,6 +25,8 @@ pub struct FaultDescription {
     pub record: FaultRecord,
     /// When it is injected if its time is zero.
     pub onset: FaultOnset,
+    /// What ends it, apart from its own duration.
+    pub ending: FaultEnding,
     /// How shrinking reduces what it selects. Its times and sizes shrink without this.
     pub narrowing: Option<Box<dyn Narrowing>>,
 }
@@ -64,6 +66,17 @@ pub enum FaultOnset {
     Condition,
     /// It always precedes the first turns.
     BeforeStart,
+}
+
+/// What ends a fault that has no duration, or ends it earlier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultEnding {
+    /// The heal does. Without a duration, the fault takes no time.
+    Heal,
+    /// The next partition replaces it, or the heal ends it.
+    NextPartition,
+    /// Nothing does, so it outlasts the heal.
+    Never,
 }
 
 /// The selection of an effect that applies to some receivers or messages, which shrinking narrows.
@@ -206,6 +219,7 @@ impl FaultDescription {
         category: FaultCategory::Disturbance,
         record: FaultRecord::OfNode,
         onset: FaultOnset::Queued,
+        ending: FaultEnding::Heal,
         narrowing: None,
     };
 
@@ -227,6 +241,10 @@ impl FaultDescription {
 
     fn onset(self, onset: FaultOnset) -> Self {
         Self { onset, ..self }
+    }
+
+    fn ending(self, ending: FaultEnding) -> Self {
+        Self { ending, ..self }
     }
 
     /// The machine of a program keeps running whatever its kernel does, so there is no outage.
@@ -265,10 +283,12 @@ impl FaultDescription {
                 outage: Some(NodeOutage::Byzantine),
                 category: FaultCategory::Byzantine,
                 onset: FaultOnset::BeforeStart,
+                ending: FaultEnding::Never,
                 ..Self::in_scene(SceneStrike::Byzantine)
             },
             StrikeEffect::Lie(ref rule) => Self {
                 category: FaultCategory::Byzantine,
+                ending: if rule.lasts.is_none() { FaultEnding::Never } else { FaultEnding::Heal },
                 narrowing: Some(Box::new(rule.clone())),
                 ..Self::in_scene(SceneStrike::Lie(rule.clone()))
             },
@@ -357,13 +377,17 @@ impl FaultDescription {
             | Fault::LoseWrite { .. }
             | Fault::Misdirect { .. }
             | Fault::Unreadable { .. } => Self::outage(NodeOutage::Damaged),
-            Fault::Impair { how, lasts: None, .. } => Self::outage(NodeOutage::Impaired(how)),
-            Fault::Impair { how: Impairment::Down, .. } => Self::outage(NodeOutage::Down),
-            Fault::Impair { .. }
-            | Fault::Restart { .. }
+            Fault::Impair { how, lasts: None, .. } => {
+                Self::outage(NodeOutage::Impaired(how)).ending(FaultEnding::Never)
+            }
+            Fault::Impair { how: Impairment::Down, .. } => {
+                Self::outage(NodeOutage::Down).ending(FaultEnding::Never)
+            }
+            Fault::Impair { .. } => Self::IN_SERVICE.ending(FaultEnding::Never),
+            Fault::Partition { .. } => Self::IN_SERVICE.ending(FaultEnding::NextPartition),
+            Fault::Restart { .. }
             | Fault::Pause { .. }
             | Fault::Slow { .. }
-            | Fault::Partition { .. }
             | Fault::Isolate { .. }
             | Fault::Sever { .. }
             | Fault::Flap { .. }

@@ -202,6 +202,8 @@ impl Cost {
         }
     }
 
+    // `Fault` is non-exhaustive, so this lint takes the place of the compiler's demand for a size.
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn plain_fault(&mut self, fault: &Fault, endpoints: u64) {
         self.kinds += rank(fault);
         self.numbers(&[fault.lasts().unwrap_or_default()]);
@@ -231,6 +233,24 @@ impl Cost {
             Fault::Rot { place, bits, .. } => {
                 self.place(*place);
                 self.reach += u64::from(*bits);
+            }
+            // Their rank and their duration are their whole size.
+            Fault::Heal
+            | Fault::Restart { .. }
+            | Fault::Sever { .. }
+            | Fault::Pause { .. }
+            | Fault::Isolate { .. }
+            | Fault::Clog { .. }
+            | Fault::Freeze { .. }
+            | Fault::Control { .. }
+            | Fault::FailSync { .. }
+            | Fault::FailWrite { .. }
+            | Fault::LoseWrite { .. }
+            | Fault::Misdirect { .. }
+            | Fault::DiskFull { .. }
+            | Fault::Impair { .. } => {}
+            Fault::Strike(_) | Fault::Deviation { .. } | Fault::Program { .. } => {
+                unreachable!("{fault} is not plain")
             }
             _ => {}
         }

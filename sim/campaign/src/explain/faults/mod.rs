@@ -22,8 +22,8 @@ use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
 use seedfast_sim::{
-    AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, Fault, FaultCategory, FaultDescription, KernelNotice,
-    KillCause, Nanos, ProgramFault, RequestFault, Scenario, Schedule, Timed, fired_strikes,
+    AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, Fault, FaultCategory, FaultDescription, FaultEnding,
+    KernelNotice, KillCause, Nanos, ProgramFault, RequestFault, Scenario, Schedule, Timed, fired_strikes,
     is_overdue_record, with_reasons,
 };
 use std::collections::HashMap;
@@ -113,20 +113,16 @@ fn as_awaited(event: &Event<'_>) -> Option<AwaitedEvent> {
 }
 
 fn course_of(fault: &Fault) -> FaultCourse {
-    let FaultDescription { awaits, category, .. } = FaultDescription::of(fault);
+    let FaultDescription { awaits, category, ending, .. } = FaultDescription::of(fault);
     if let Some(AwaitedEvent::Down | AwaitedEvent::Kill | AwaitedEvent::PowerLossInCall) = awaits {
         return FaultCourse::Crash;
     }
     match category {
         FaultCategory::Heal => FaultCourse::Heal,
-        FaultCategory::Byzantine if fault.strike().is_some_and(|strike| strike.lasts().is_none()) => {
-            FaultCourse::Impairment
-        }
-        FaultCategory::Byzantine | FaultCategory::Operator => FaultCourse::Other,
-        FaultCategory::Disturbance => match fault {
-            Fault::Partition { .. } => FaultCourse::Partition,
-            Fault::Impair { .. } => FaultCourse::Impairment,
-            _ => FaultCourse::Other,
+        FaultCategory::Disturbance | FaultCategory::Byzantine | FaultCategory::Operator => match ending {
+            FaultEnding::Heal => FaultCourse::Other,
+            FaultEnding::NextPartition => FaultCourse::Partition,
+            FaultEnding::Never => FaultCourse::Impairment,
         },
     }
 }
