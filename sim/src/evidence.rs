@@ -21,7 +21,7 @@
 
 use crate::costs::{CostEvidence, SizeEvidence, SizedItem};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of characters of a line that is kept as an example.
 const LONGEST_EXAMPLE: usize = 200;
@@ -33,6 +33,10 @@ pub struct Evidence {
     subjects: BTreeMap<String, SubjectEvidence>,
     #[serde(skip_serializing_if = "is_default")]
     strict: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    allowed: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    excused: BTreeSet<String>,
     #[serde(skip_serializing_if = "is_default")]
     untested: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
@@ -182,12 +186,12 @@ impl Evidence {
         is_default(self)
     }
 
-    /// Makes a campaign fail if it ends with a warning.
+    /// Makes every warning fail a campaign, also one that few seeds can have by chance.
     pub fn make_strict(&mut self) {
         self.strict = true;
     }
 
-    /// Whether a warning makes the campaign fail.
+    /// Whether every warning fails the campaign.
     pub fn is_strict(&self) -> bool {
         self.strict
     }
@@ -209,6 +213,27 @@ impl Evidence {
         }
     }
 
+    /// Removes the doubts that a user has accepted, each as `KIND` or `SUBJECT: KIND`, and keeps that list for reports.
+    pub fn accept(&mut self, allowed: &[impl AsRef<str>]) {
+        self.allow(|subject, kind| allowed.iter().any(|entry| names_warning(entry.as_ref(), subject, kind)));
+        self.allowed = allowed.iter().map(|entry| entry.as_ref().to_owned()).collect();
+    }
+
+    /// Returns the [accepted](Self::accept) warnings.
+    pub fn accepted(&self) -> &[String] {
+        &self.allowed
+    }
+
+    /// Records that a failure of this invariant occurred in the run, and was excused.
+    pub fn excuse(&mut self, invariant: &str) {
+        self.excused.insert(invariant.to_owned());
+    }
+
+    /// Returns the invariants with an [excused](Self::excuse) failure. A sum does not keep them.
+    pub fn excused(&self) -> &BTreeSet<String> {
+        &self.excused
+    }
+
     /// Marks the examples and doubts of one run with its seed, before they are added to a sum.
     pub fn set_seed(&mut self, seed: u64) {
         self.costs.iter_mut().for_each(|costs| costs.set_seed(seed));
@@ -222,6 +247,9 @@ impl Evidence {
     /// Adds the evidence of other runs.
     pub fn merge(&mut self, other: &Evidence) {
         self.strict |= other.strict;
+        if self.allowed < other.allowed {
+            self.allowed.clone_from(&other.allowed);
+        }
         keep_lowest(&mut self.untested, &other.untested);
         other.costs.iter().for_each(|costs| self.merge_costs(costs));
         other.sizes.iter().for_each(|(item, size)| self.merge_size(*item, *size));
@@ -239,6 +267,14 @@ impl Evidence {
             })
         })
     }
+}
+
+/// Whether an entry of `allow_warnings`, which is `KIND` or `SUBJECT: KIND`, names a warning.
+#[doc(hidden)]
+pub fn names_warning(entry: &str, subject: &str, kind: &str) -> bool {
+    // Both parts may contain a colon, because users name judges and the functions of adapters.
+    let Some(start) = entry.trim_end().strip_suffix(kind) else { return false };
+    start.is_empty() || start.trim_end().strip_suffix(':').is_some_and(|own| own.trim() == subject.trim())
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

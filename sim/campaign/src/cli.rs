@@ -49,7 +49,7 @@ use std::process::ExitCode;
 
 const EXIT_CODES: &str = "Exit codes:
   0 all held, or the command gives no verdict
-  1 an invariant was violated, or a strict campaign has a warning
+  1 an invariant was violated, or a warning or an item to review makes the result doubtful
   2 wrong usage, a problem of the machine, or a scenario that refused its plan
   3 two runs of one seed differed
   130 and 143 interrupted by SIGINT and SIGTERM";

@@ -128,7 +128,7 @@ impl ProcessCluster {
         self
     }
 
-    /// Makes a campaign fail if it ends with a warning, such as that of a judge that matched no line.
+    /// Makes every warning fail a campaign, also one that few seeds can have by chance, such as that of a rule that injected nothing.
     #[must_use]
     pub fn strict(mut self) -> Self {
         self.spec.warnings.is_strict = true;

@@ -2,16 +2,16 @@
 
 use crate::sampler::generic::FaultFamily;
 use seedfast_sim::KnownFailures;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, names_warning};
 
 /// The subject of the evidence about faults.
 pub const FAULTS: &str = "faults";
 
-/// Which warnings a scenario accepts, and whether the others fail its campaign.
+/// Which warnings a scenario accepts, and whether all others fail its campaign.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct WarningPolicy {
-    /// Whether a warning fails the campaign.
+    /// Whether every warning fails the campaign, also one that few seeds can have by chance.
     pub is_strict: bool,
     /// The warnings that are left out, each as `KIND` or `SUBJECT: KIND`.
     pub allowed: Vec<&'static str>,
@@ -23,21 +23,14 @@ impl WarningPolicy {
         if self.is_strict {
             evidence.make_strict();
         }
-        evidence.allow(|subject, kind| self.allows(subject, kind));
+        evidence.accept(&self.allowed);
     }
 
     /// Applies the policy to the warning about known failures, which only a campaign can raise.
     pub fn apply_to_known(&self, mut known: KnownFailures) -> KnownFailures {
         let (subject, kind) = KnownFailures::WARNING;
-        known.allows_majority = self.allows(subject, kind);
+        known.allows_majority = self.allowed.iter().any(|entry| names_warning(entry, subject, kind));
         known
-    }
-
-    fn allows(&self, subject: &str, kind: &str) -> bool {
-        self.allowed.iter().any(|allowed| match allowed.rsplit_once(':') {
-            Some((own_subject, own_kind)) => own_subject.trim() == subject && own_kind.trim() == kind,
-            None => *allowed == kind,
-        })
     }
 }
 

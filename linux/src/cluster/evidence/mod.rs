@@ -23,7 +23,7 @@ use std::rc::Rc;
 const SHORTEST_WORK: u64 = 50;
 
 impl Cluster {
-    /// Makes a campaign fail if it ends with a warning, such as that of a judge that matched no line.
+    /// Makes every warning fail a campaign, also one that few seeds can have by chance, such as that of a rule that injected nothing.
     pub fn strict(mut self) -> Self {
         self.warnings.is_strict = true;
         self.changed()

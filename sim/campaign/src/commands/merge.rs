@@ -21,6 +21,7 @@ use crate::investigation::stored::StoredReports;
 use crate::options::commands::{Merge, WATCHDOG};
 use crate::report::conclusion::Conclusion;
 use crate::report::json;
+use crate::report::warning_class::Strictness;
 use crate::report::{self, Saved};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{BTreeMap, BTreeSet, Probe, Scenario};
@@ -54,11 +55,18 @@ pub(crate) fn merge(
 ) -> Result<u8, UserError> {
     options.ci.begin()?;
     let mut merged = add_up(scenarios, parts(&options.directories)?)?;
-    merged.conclusion.apply_strictness(options.ci.strict);
     merged.conclusion.saved = bundles(&merged);
     add_reports(&mut merged, console);
-    let is_lacking =
-        merged.conclusion.exit_code() == 0 && !merged.conclusion.missing.is_empty() && !options.partial;
+    let is_complete = merged.conclusion.missing.is_empty();
+    let is_lacking = merged.conclusion.has_held() && !is_complete && !options.partial;
+    // Shards leave the warnings that they can have by chance to the sum of all.
+    let has_shards = merged.parts.iter().any(|part| part.kept.span().shard != Shard::WHOLE);
+    if options.ci.strict || (has_shards && is_complete) {
+        merged.conclusion.strictness = Strictness::Strict;
+    }
+    if merged.conclusion.findings.total.seeds == 0 {
+        merged.conclusion.warn_of_no_seeds("allow the parts more time with --for");
+    }
     merged.conclusion.is_lacking = is_lacking;
     let conclusion = &merged.conclusion;
     let code = if is_lacking { 2 } else { conclusion.exit_code() };
@@ -232,7 +240,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
             named.retain(|number| number % kept.shard.1 == kept.shard.0);
             coverage.find_bundles(directory, names[0], &named);
         }
-        missing.extend(coverage.uncounted().filter(|_| conclusion.exit_code() == 0));
+        missing.extend(coverage.uncounted().filter(|_| conclusion.has_held()));
         conclusion.coverage = Some(coverage);
     }
     conclusion.missing = missing;

@@ -27,6 +27,7 @@ use crate::options::commands::{
 use crate::report;
 use crate::report::conclusion::{Conclusion, Interruption};
 use crate::report::json;
+use crate::report::warning_class::Strictness;
 use crate::run::monitor;
 use crate::store::bundle::{Bundle, schedule_stem};
 use crate::store::regression_directories::RegressionDirectories;
@@ -188,13 +189,23 @@ pub(crate) fn conduct(
             panic!("{}", inert::text(&message));
         }
     };
-    if matches!(setting.base, SeedBase::Saved) && state.sums.seeds == resumed_seeds {
-        console.note("warning: no new seed ran; leave out --resume to begin at a fresh base\n");
-    }
     let explained = state.explained.take().unwrap_or_default();
     let mut conclusion = Conclusion::of(campaign, state.clone());
     conclusion.add_regressions(regressions);
-    conclusion.apply_strictness(options.ci.strict);
+    if options.ci.strict {
+        conclusion.strictness = Strictness::Strict;
+    } else if campaign.span.shard != Shard::WHOLE {
+        conclusion.strictness = Strictness::Part;
+    }
+    // An exploration reports the schedules that it lacks. A finished campaign that is resumed keeps its result, unless
+    // the user has asked for fresh seeds.
+    if setting.explored.is_none() && interrupt::received().is_none() {
+        if state.sums.seeds == 0 {
+            conclusion.warn_of_no_seeds("allow more time with --for");
+        } else if matches!(setting.base, SeedBase::Saved) && state.sums.seeds == resumed_seeds {
+            conclusion.warn_of_no_seeds("leave out --resume to begin at a fresh base");
+        }
+    }
     bundles.outdate();
     bundles.put_examples(&conclusion.findings.signatures);
     if state.is_complete || state.stuck.is_some() {
@@ -325,7 +336,7 @@ fn cover(
         (left > 0).then(|| format!("{} for which --for left no time; raise it", count(left, "schedule")));
     let missing = late.into_iter().chain(coverage.uncounted()).collect();
     conclusion.coverage = Some(coverage);
-    if conclusion.exit_code() == 0 && interrupt::received().is_none() { missing } else { Vec::new() }
+    if conclusion.has_held() && interrupt::received().is_none() { missing } else { Vec::new() }
 }
 
 /// Saves the state of an interrupted campaign that has not saved it while it ran.

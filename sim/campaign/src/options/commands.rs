@@ -105,7 +105,7 @@ pub(crate) struct CiOptions {
     /// Also print the failures as annotations of GitHub Actions; this is the default there
     #[arg(long)]
     pub(crate) annotate: bool,
-    /// Exit with 1 if there is a warning, such as that of a judge that matched no line
+    /// Also exit with 1 for the warnings that few seeds can have by chance, such as that of a rule that injected nothing
     #[arg(long)]
     pub(crate) strict: bool,
 }

@@ -84,9 +84,13 @@ pub(crate) fn lines(conclusion: &Conclusion, missing: &[String]) -> String {
         .map(|(title, message)| command("error", &inert::text(title), &inert::text(message)))
         .collect();
     for warning in conclusion.warnings().iter().take(MOST) {
-        let level = if warning.is_strict { "error" } else { "warning" };
+        let level = if warning.counts { "error" } else { "warning" };
         let title = format!("{}: the pass is doubtful", warning.scenario);
         text += &command(level, &inert::text(&title), &inert::text(&warning.sentence()));
+    }
+    for item in super::review::items(conclusion).iter().filter(|item| item.known.is_none()).take(MOST) {
+        let title = format!("{}: an item to review", item.scenario);
+        text += &command("error", &inert::text(&title), &inert::text(item.headline()));
     }
     text
 }

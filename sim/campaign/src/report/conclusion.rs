@@ -13,8 +13,11 @@ use crate::explore::coverage::ScheduleCoverage;
 use crate::investigation::{Investigation, Investigations};
 use crate::report;
 use crate::report::evidence::{self, ScenarioWarning};
+use crate::report::warning_class::{NO_SEEDS, STALE_REGRESSION, Strictness};
 use seedfast_sim::Probe;
 use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::sorting::SharedSort;
+use std::path::Path;
 
 /// Everything that the reports of a campaign, or of merged parts, contain.
 pub(crate) struct Conclusion {
@@ -36,6 +39,7 @@ pub(crate) struct Conclusion {
     pub(crate) is_lacking: bool,
     /// The command that runs the test, if the campaign is one.
     pub(crate) test_command: Option<String>,
+    pub(crate) strictness: Strictness,
 }
 
 /// The end of a campaign by a signal.
@@ -69,6 +73,7 @@ impl Conclusion {
             missing: Vec::new(),
             is_lacking: false,
             test_command: None,
+            strictness: Strictness::Campaign,
         }
     }
 
@@ -81,7 +86,9 @@ impl Conclusion {
             {
                 let doubt =
                     Doubt::new(format!("it was skipped: {why}"), "delete it, or keep its failure again");
-                tally.evidence.of(file).warn(evidence::STALE_REGRESSION, doubt);
+                // The line that accepts the warning has to work in every checkout.
+                let name = Path::new(file).file_name().unwrap_or_default().to_string_lossy();
+                tally.evidence.of(&name).warn(STALE_REGRESSION, doubt.with_example(file));
             }
         }
         self.regressions = regressions;
@@ -126,10 +133,12 @@ impl Conclusion {
         numbers
     }
 
-    /// Makes the warnings of every scenario fail the campaign, if `is_strict`.
-    pub(crate) fn apply_strictness(&mut self, is_strict: bool) {
-        if is_strict {
-            self.findings.scenarios.iter_mut().for_each(|(_, tally)| tally.evidence.make_strict());
+    /// Makes a campaign doubtful that has run no seed, unless it fails for another reason.
+    pub(crate) fn warn_of_no_seeds(&mut self, remedy: &str) {
+        if self.has_held()
+            && let Some((_, tally)) = self.findings.scenarios.first_mut()
+        {
+            tally.evidence.of("campaign").warn(NO_SEEDS, Doubt::new("no new seed ran", remedy));
         }
     }
 
@@ -140,12 +149,15 @@ impl Conclusion {
     }
 
     pub(crate) fn warnings(&self) -> Vec<ScenarioWarning<'_>> {
-        self.passes().flat_map(|(scenario, evidence)| ScenarioWarning::all_of(scenario, evidence)).collect()
+        let of_scenario = |(scenario, evidence)| ScenarioWarning::all_of(scenario, evidence, self.strictness);
+        let mut all: Vec<_> = self.passes().flat_map(of_scenario).collect();
+        all.shared_sort_by_key(|warning| !warning.counts);
+        all
     }
 
-    fn has_strict_warning(&self) -> bool {
-        self.warnings().iter().any(|warning| warning.is_strict)
-            || report::review::items(self).iter().any(|item| item.is_strict)
+    fn is_doubtful(&self) -> bool {
+        self.warnings().iter().any(|warning| warning.counts)
+            || report::review::items(self).iter().any(|item| item.known.is_none())
     }
 
     /// Whether every seed was run, and no failure is new.
@@ -172,12 +184,12 @@ impl Conclusion {
     }
 
     /// Returns the code of the signal, or else that of the findings, or 2 if nothing broke but a seed was refused,
-    /// or 1 for a strict warning.
+    /// or 1 if the result is doubtful.
     pub(crate) fn exit_code(&self) -> u8 {
         match (&self.interruption, self.failure_code()) {
             (Some(interruption), _) => interruption.signal.exit_code,
             (None, 0) if !self.refusals.is_empty() => 2,
-            (None, 0) => u8::from(self.has_strict_warning()),
+            (None, 0) => u8::from(self.is_doubtful()),
             (None, code) => code,
         }
     }
@@ -223,7 +235,7 @@ impl Conclusion {
         let extent = report::requests::extent(self);
         if self.has_held() && !(warnings.is_empty() && extent.is_empty()) {
             let held = if warnings.is_empty() { paint.good("HELD") } else { paint.bold("HELD") };
-            let word = if self.has_strict_warning() { paint.bad("DOUBTFUL") } else { held };
+            let word = if self.is_doubtful() { paint.bad("DOUBTFUL") } else { held };
             let seeds = count(self.seeds(), self.noun());
             return format!(
                 "{word}  {seeds}, {}{extent}{}\n",

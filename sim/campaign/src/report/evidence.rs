@@ -1,35 +1,75 @@
 //! Formats what the judges examined, and the warnings that follow from it.
 
+use super::kinds::pasteable;
 use super::notes::{self, NOTE_SUBJECT};
+use super::warning_class::{NO_SEEDS, STALE_REGRESSION, Strictness, WarningClass};
+use crate::base::secrets;
 use crate::base::text::{Paint, count, grouped, percent, wrapped};
 use crate::run::known::TO_REVIEW;
+use crate::store::scenario_files;
 use seedfast_harness::warnings::FAULTS;
 use seedfast_harness::{ROLE_SUBJECT, RULE_SUBJECT};
-use seedfast_sim::evidence::{Evidence, EvidenceWarning, SubjectEvidence};
+use seedfast_sim::evidence::{Evidence, EvidenceWarning, SubjectEvidence, names_warning};
+use seedfast_sim::sorting::SharedSort;
 use serde_json::{Map, Value, json};
 use std::fmt::Write as _;
 
 /// Maximum width to which the names of subjects are padded.
 const WIDEST_SUBJECT: usize = 40;
-/// The kind of the only warning that no seed raises.
-pub(super) const STALE_REGRESSION: &str = "stale-regression";
+/// Maximum number of warnings that a summary explains.
+const MAX_EXPLAINED: usize = 5;
 
 /// A warning about the pass of a scenario.
 pub(crate) struct ScenarioWarning<'a> {
     pub(crate) scenario: &'a str,
     pub(crate) warning: EvidenceWarning<'a>,
-    /// Whether it fails the campaign.
-    pub(crate) is_strict: bool,
+    /// Whether it makes the result doubtful.
+    pub(crate) counts: bool,
+    /// The warnings that the scenario accepts already.
+    accepted: &'a [String],
 }
 
 impl<'a> ScenarioWarning<'a> {
-    pub(crate) fn all_of(scenario: &'a str, evidence: &'a Evidence) -> Vec<Self> {
-        let is_strict = evidence.is_strict();
-        evidence
+    /// Returns the warnings of a scenario, those that count first.
+    pub(crate) fn all_of(scenario: &'a str, evidence: &'a Evidence, strictness: Strictness) -> Vec<Self> {
+        // Control runs and regressions raise warnings after the scenario has removed those that it accepts.
+        let accepted = evidence.accepted();
+        let mut all: Vec<_> = evidence
             .warnings()
             .filter(|warning| warning.kind != TO_REVIEW)
-            .map(|warning| ScenarioWarning { scenario, warning, is_strict })
-            .collect()
+            .filter(|warning| {
+                !accepted.iter().any(|entry| names_warning(entry, warning.subject, warning.kind))
+            })
+            .map(|warning| ScenarioWarning {
+                scenario,
+                warning,
+                counts: WarningClass::of(warning.subject, warning.kind).counts(evidence, strictness),
+                accepted,
+            })
+            .collect();
+        all.shared_sort_by_key(|warning| !warning.counts);
+        all
+    }
+
+    /// Returns the line that accepts this warning: in TOML for a cluster file, and otherwise in Rust.
+    pub(crate) fn allow_line(&self) -> Option<String> {
+        let EvidenceWarning { subject, kind, .. } = self.warning;
+        if kind == NO_SEEDS {
+            return None;
+        }
+        // The name of a test may contain a secret, which the escapes of the line would reveal.
+        let entry =
+            if secrets::mask(subject) == subject { format!("{subject}: {kind}") } else { kind.to_owned() };
+        let is_toml = scenario_files::stem(self.scenario).is_some();
+        Some(pasteable(is_toml, &|escape| {
+            if !is_toml {
+                return format!(".allow_warning(\"{}\")", escape(&entry));
+            }
+            // TOML forbids a second line with this key.
+            let entries: Vec<_> = self.accepted.iter().chain([&entry]).map(|entry| escape(entry)).collect();
+            let place = if self.accepted.is_empty() { "above the first table" } else { "replaces that key" };
+            format!("allow_warnings = [\"{}\"]  # {place}", entries.join("\", \""))
+        }))
     }
 
     /// Formats the subject, the doubt and its remedy on one line.
@@ -42,7 +82,7 @@ impl<'a> ScenarioWarning<'a> {
         let EvidenceWarning { subject, kind, seed, doubt, .. } = self.warning;
         json!({
             "scenario": self.scenario, "subject": subject, "kind": kind, "what": doubt.what, "remedy": doubt.remedy,
-            "example": doubt.example, "seed": seed, "strict": self.is_strict,
+            "example": doubt.example, "seed": seed, "strict": self.counts, "allow_line": self.allow_line(),
         })
     }
 }
@@ -50,38 +90,33 @@ impl<'a> ScenarioWarning<'a> {
 /// Formats one paragraph for each warning. `noun` is what a run is called.
 pub(crate) fn paragraphs(warnings: &[ScenarioWarning<'_>], noun: &str, paint: Paint) -> String {
     let mut text = String::new();
-    for ScenarioWarning { scenario, warning, .. } in warnings {
+    for one @ ScenarioWarning { scenario, warning, .. } in warnings {
         let EvidenceWarning { subject, kind, seed, doubt, .. } = warning;
-        let run = if *kind == STALE_REGRESSION { String::new() } else { format!(", {noun} {seed}") };
+        let has_run = !matches!(*kind, STALE_REGRESSION | NO_SEEDS);
+        let run = if has_run { format!(", {noun} {seed}") } else { String::new() };
         let place = paint.dim(&format!("({kind}; {scenario}{run})"));
         let _ = writeln!(text, "{}  {}: {}  {place}", paint.bad("WARNING"), paint.bold(subject), doubt.what);
         if let Some(example) = &doubt.example {
             let _ = writeln!(text, "  example      {example}");
         }
-        let _ = writeln!(text, "  remedy       {}\n", doubt.remedy);
+        let _ = writeln!(text, "  remedy       {}", doubt.remedy);
+        if let Some(line) = one.allow_line() {
+            let _ = writeln!(text, "  if intended  {line}");
+        }
+        text.push('\n');
     }
     text
 }
 
-/// Formats the warnings that fit in `most` lines, and names the others in the last.
-pub(super) fn brief_warnings(
-    warnings: &[ScenarioWarning<'_>],
-    noun: &str,
-    most: usize,
-    paint: Paint,
-) -> Vec<String> {
-    let mut lines = Vec::new();
-    for index in 0..warnings.len() {
-        let paragraph = paragraphs(&warnings[index..=index], noun, paint);
-        let paragraph = paragraph.trim_end().lines().map(str::to_owned);
-        if lines.len() + paragraph.clone().count() >= most {
-            let others =
-                warnings[index..].iter().map(|one| format!("{} ({})", one.warning.subject, one.warning.kind));
-            let others = wrapped(&Vec::from_iter(others), 1).concat().replace('\n', " ");
-            lines.push(format!("{}  {others}; --verbose explains all", paint.bad("WARNING")));
-            break;
-        }
-        lines.extend(paragraph);
+/// Formats the lines of the first warnings, and names the others in the last line.
+pub(super) fn brief_warnings(warnings: &[ScenarioWarning<'_>], noun: &str, paint: Paint) -> Vec<String> {
+    let (explained, others) = warnings.split_at(warnings.len().min(MAX_EXPLAINED));
+    let text = paragraphs(explained, noun, paint);
+    let mut lines: Vec<_> = text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect();
+    if !others.is_empty() {
+        let names = others.iter().map(|one| format!("{} ({})", one.warning.subject, one.warning.kind));
+        let names = wrapped(&Vec::from_iter(names), 1).concat().replace('\n', " ");
+        lines.push(format!("{}  {names}; --verbose explains all", paint.bad("WARNING")));
     }
     lines
 }
@@ -162,5 +197,5 @@ pub(crate) fn of_run(scenario: &str, seed: u64, mut evidence: Evidence, paint: P
     let notes: String = notes::lines(&evidence).map(|line| format!("  note: {line}\n")).collect();
     table("what was checked", &evidence, "seed", paint)
         + &notes
-        + &paragraphs(&ScenarioWarning::all_of(scenario, &evidence), "seed", paint)
+        + &paragraphs(&ScenarioWarning::all_of(scenario, &evidence, Strictness::Part), "seed", paint)
 }

@@ -4,9 +4,9 @@
 //! build to build: `holds` (no invariant broke) and `repeats` (two runs of one seed gave the same bytes). A failed
 //! `holds` contains the reports of all its signatures, because readers keep only one failure of a case. Refused seeds
 //! make `holds` an error, unless it has failed. An interruption, and parts that are missing from a merge, are an error
-//! in a suite of their own. Evidence and warnings are the output of a `holds` that has passed; a strict warning fails it.
+//! in a suite of their own. Evidence and warnings are the output of a `holds` that has passed; a warning that counts fails it.
 //! A failed regression fails `holds` too. Each known kind is a further, skipped case, as pytest reports an expected failure.
-//! So is each item to review, unless it is strict and fails.
+//! Each item to review is a further case, which fails unless the item is known.
 
 use crate::base::text::{Paint, abbreviated, count};
 use crate::base::{markup, secrets};
@@ -107,7 +107,7 @@ fn suite(conclusion: &Conclusion, name: &str, tally: &Tally) -> Suite {
     }
     for item in report::review::items(conclusion).iter().filter(|item| item.scenario == name) {
         let text = item.text(Paint(false));
-        let outcome = match item.is_strict {
+        let outcome = match item.known.is_none() {
             true => JunitOutcome::Failed(item.headline().to_owned(), "review".to_owned(), text),
             false => JunitOutcome::Skipped(text.trim().to_owned()),
         };
@@ -155,21 +155,20 @@ fn holds(conclusion: &Conclusion, name: &str, tally: &Tally) -> JunitOutcome {
         screens.push_str(&report::refused(name, refused, Paint(false), conclusion.hint()));
     }
     match short.is_empty() {
-        true if tally.seeds == 0 => JunitOutcome::Skipped("no seed of it was run".to_owned()),
-        true => held(name, tally, noun),
+        true => held(conclusion, name, tally),
         false if has_failed => JunitOutcome::Failed(short.join("; "), kinds.join(" "), screens),
         false => JunitOutcome::Erred(short.join("; "), kinds.join(" "), screens),
     }
 }
 
-fn held(name: &str, tally: &Tally, noun: &str) -> JunitOutcome {
-    let warnings = ScenarioWarning::all_of(name, &tally.evidence);
+fn held(conclusion: &Conclusion, name: &str, tally: &Tally) -> JunitOutcome {
+    let noun = conclusion.noun();
+    let warnings = ScenarioWarning::all_of(name, &tally.evidence, conclusion.strictness);
     let output = evidence::table("what was checked", &tally.evidence, noun, Paint(false))
         + &evidence::paragraphs(&warnings, noun, Paint(false));
     match warnings.first() {
-        Some(first) if first.is_strict => {
-            JunitOutcome::Failed(first.sentence(), "warning".to_owned(), output)
-        }
+        Some(first) if first.counts => JunitOutcome::Failed(first.sentence(), "warning".to_owned(), output),
+        _ if tally.seeds == 0 => JunitOutcome::Skipped("no seed of it was run".to_owned()),
         _ => JunitOutcome::Passed(output),
     }
 }

@@ -124,17 +124,26 @@ pub(crate) fn known_line(scenario: &str, kind: &str) -> String {
     let is_toml = scenario_files::stem(scenario).is_some();
     // The keys of a table have to differ.
     let reason = format!("bug {}", short_id(kind));
+    pasteable(is_toml, &|escape| match is_toml {
+        true => format!("\"{reason}\" = \"^{}$\"  # in the table [known]", escape(kind)),
+        false => format!(".known(\"{reason}\", \"^{}$\")", escape(kind)),
+    })
+}
+
+/// Escapes the contents of a string literal.
+type LiteralEscape<'a> = &'a dyn Fn(&str) -> String;
+
+/// Returns a line of TOML or Rust whose strings survive printing, so that a user can paste it.
+pub(super) fn pasteable(is_toml: bool, format_line: &dyn Fn(LiteralEscape<'_>) -> String) -> String {
     let line = |is_escaped: fn(char) -> bool| {
-        let pattern = String::from_iter(kind.chars().map(|letter| match letter {
-            '"' | '\\' => format!("\\{letter}"),
-            _ if is_escaped(letter) && is_toml => format!("\\U{:08x}", u32::from(letter)),
-            _ if is_escaped(letter) => letter.escape_unicode().to_string(),
-            _ => letter.to_string(),
-        }));
-        match is_toml {
-            true => format!("\"{reason}\" = \"^{pattern}$\"  # in the table [known]"),
-            false => format!(".known(\"{reason}\", \"^{pattern}$\")"),
-        }
+        format_line(&|text: &str| {
+            String::from_iter(text.chars().map(|letter| match letter {
+                '"' | '\\' => format!("\\{letter}"),
+                _ if is_escaped(letter) && is_toml => format!("\\U{:08x}", u32::from(letter)),
+                _ if is_escaped(letter) => letter.escape_unicode().to_string(),
+                _ => letter.to_string(),
+            }))
+        })
     };
     let plain = line(|letter| letter != '\'' && letter.escape_debug().len() > 1);
     secrets::spare(&plain);

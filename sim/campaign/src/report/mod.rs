@@ -20,6 +20,7 @@ pub(crate) mod review;
 mod summary;
 pub(crate) mod time_scale;
 pub(crate) mod usage;
+pub(crate) mod warning_class;
 
 use crate::base::duration::human;
 use crate::base::hint::ReplayHint;

@@ -19,10 +19,8 @@ pub(crate) struct ReviewItem<'a> {
     pub(crate) scenario: &'a str,
     /// Its subject is the kind of the item.
     pub(crate) raised: EvidenceWarning<'a>,
-    /// Why it is known, if it is.
+    /// Why it is known, if it is. Otherwise it makes the result doubtful.
     pub(crate) known: Option<&'a str>,
-    /// Whether it fails the campaign.
-    pub(crate) is_strict: bool,
     /// The command that replays its first run.
     pub(crate) replay: Option<String>,
 }
@@ -33,15 +31,11 @@ impl<'a> ReviewItem<'a> {
         evidence: &'a Evidence,
         known: &'a KnownTally,
     ) -> impl Iterator<Item = Self> {
-        review_items(evidence).map(move |(kind, raised)| {
-            let known = known.reason(&kind);
-            ReviewItem {
-                scenario,
-                raised,
-                known,
-                is_strict: evidence.is_strict() && known.is_none(),
-                replay: None,
-            }
+        review_items(evidence).map(move |(kind, raised)| ReviewItem {
+            scenario,
+            raised,
+            known: known.reason(&kind),
+            replay: None,
         })
     }
 
@@ -75,7 +69,7 @@ impl<'a> ReviewItem<'a> {
         let EvidenceWarning { subject, doubt, seed, weight, .. } = self.raised;
         json!({
             "scenario": self.scenario, "kind": subject, "what": self.headline(), "advice": doubt.remedy, "seed": seed,
-            "known": self.known, "known_line": known_line(self.scenario, subject), "strict": self.is_strict,
+            "known": self.known, "known_line": known_line(self.scenario, subject), "strict": self.known.is_none(),
             "details": doubt.what.lines().skip(1).collect::<Vec<_>>(), "runs": weight, "replay": self.replay,
         })
     }

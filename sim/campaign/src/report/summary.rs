@@ -12,6 +12,7 @@ const SUMMARY_LINES: usize = 19;
 /// Maximum numbers of lines of its parts. The evidence gets what they leave.
 const FAULT_LINES: usize = 3;
 const UNREACHED_LINES: usize = 2;
+/// Further lines of warnings lengthen the summary, because each has a line that the user may need.
 const WARNING_LINES: usize = 7;
 /// Maximum number of further lines for the costs and sizes of protocols.
 const COST_LINES: usize = 5;
@@ -53,7 +54,7 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         Vec::from_iter(regressions::counts(&conclusion.regressions)),
         paint,
     ));
-    let warnings = evidence::brief_warnings(&conclusion.warnings(), conclusion.noun(), WARNING_LINES, paint);
+    let warnings = evidence::brief_warnings(&conclusion.warnings(), conclusion.noun(), paint);
     let has_held = conclusion.has_held();
     let of_requests = requests::census(conclusion);
     if of_requests.is_some() {
@@ -72,7 +73,7 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         let curve = conclusion.behaviours.iter().map(behaviours::sentence).collect();
         lines.extend(labelled("behaviours", curve, paint));
         let unreached = labelled("not reached", unreached(conclusion), paint);
-        let room = SUMMARY_LINES - 1 - lines.len() - unreached.len() - warnings.len();
+        let room = SUMMARY_LINES - 1 - lines.len() - unreached.len() - warnings.len().min(WARNING_LINES);
         lines.extend(labelled("checked", checked(conclusion, room), paint));
         lines.extend(costs::lines(conclusion, COST_LINES, paint));
         let mut scales = time_scale::of_campaign(conclusion);

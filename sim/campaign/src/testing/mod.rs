@@ -45,6 +45,7 @@ use crate::explain;
 use crate::investigation::{ShrinkBudget, investigate};
 use crate::options::{ReplayArgs, Show};
 use crate::report::conclusion::Conclusion;
+use crate::report::warning_class::Strictness;
 use crate::report::{self, Saved};
 use crate::run::pool::processors;
 use crate::show;
@@ -203,7 +204,7 @@ impl Check {
     ///
     /// # Panics
     /// If an invariant broke or two runs of a seed differed, with a report (the invariant, the faults, the story,
-    /// the command that replays it); if the scenario refused the plan of a seed, after the other seeds have run;
+    /// the command that replays it); if a warning or an item to review makes the result doubtful; if the scenario refused the plan of a seed, after the other seeds have run;
     /// or if the environment is invalid, with one sentence.
     #[track_caller]
     pub fn run(self) {
@@ -240,6 +241,7 @@ impl Check {
             &[RegressionDirectories::of_test(self.scenario, &self.regressions())],
             first,
             seeds,
+            Strictness::Campaign,
         )
     }
 
@@ -248,6 +250,7 @@ impl Check {
         regressions: &[RegressionDirectories],
         first: u64,
         seeds: u64,
+        strictness: Strictness,
     ) -> Result<TestReport, UserError> {
         if seeds == 0 {
             return Err(UserError::new("0 seeds test nothing; run at least one"));
@@ -279,6 +282,7 @@ impl Check {
             })?,
         );
         conclusion.add_regressions(regressions);
+        conclusion.strictness = strictness;
         let (saved, unsaved) = save(&conclusion.findings, &directory);
         conclusion.saved = saved;
         conclusion.test_command = Some(command(&name));
@@ -297,8 +301,7 @@ impl Check {
             text.extend(unsaved.map(|problem| format!("  no bundle    {problem}\n\n")));
             text += &conclusion.verdict(Paint(false));
         }
-        let has_items = report::review::items(&conclusion).iter().any(|item| item.known.is_none());
-        if !broken && (has_items || !conclusion.warnings().is_empty()) {
+        if !broken && !conclusion.warnings().is_empty() {
             self.show_warnings(&conclusion.verdict(Paint(false)));
         }
         Ok(TestReport { broken, text })
@@ -315,7 +318,7 @@ impl Check {
     fn one(&self, seed: u64) -> Result<TestReport, UserError> {
         let name = self.scenario.name();
         self.with_files(
-            self.campaign_after(&[], seed, 1)?,
+            self.campaign_after(&[], seed, 1, Strictness::Part)?,
             name,
             Some(seed),
             &crate::store::bundle::file_stem(name, seed),

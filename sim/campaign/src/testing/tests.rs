@@ -58,7 +58,7 @@ fn a_test_tries_its_regressions_before_its_seeds() {
         let case = Trial { seed: 26, plan: toy.plan(26) };
         regression::Regression::new(&toy, "T1".into(), case).write(kept.path()).expect("it is writable");
         let directories = RegressionDirectories::of_test(&toy, kept.path());
-        let report = check(toy).campaign_after(&[directories], 0, 1).expect("it runs");
+        let report = check(toy).campaign_after(&[directories], 0, 1, Strictness::Campaign).expect("it runs");
         assert_eq!(report.broken, is_broken, "{}", report.text);
         assert!(!report.text.contains("1 skipped"), "{}", report.text);
     }
@@ -82,7 +82,7 @@ fn a_test_tries_what_a_program_has_kept_but_not_what_another_test_has() {
         kept.write(&root.join(directory)).expect("it is writable");
         let directories =
             RegressionDirectories::of_test(&toy, &root.join("crate/seedfast-regressions/a_test"));
-        let report = check(toy).campaign_after(&[directories], 0, 1).expect("it runs");
+        let report = check(toy).campaign_after(&[directories], 0, 1, Strictness::Campaign).expect("it runs");
         assert_eq!(report.broken, is_tried, "{directory}: {}", report.text);
     }
 }
@@ -105,6 +105,6 @@ fn a_regression_of_a_protocol_finds_a_bug_that_rarely_recurs() {
     let kept = tempfile::tempdir().expect("a temporary directory");
     regression::Regression::new(&toy, "T1".into(), case).write(kept.path()).expect("it is writable");
     let directories = RegressionDirectories::of_test(&toy, kept.path());
-    let report = check(toy).campaign_after(&[directories], 0, 1).expect("it runs");
+    let report = check(toy).campaign_after(&[directories], 0, 1, Strictness::Campaign).expect("it runs");
     assert!(report.broken && report.text.contains("1 of 1 regression"), "{}", report.text);
 }

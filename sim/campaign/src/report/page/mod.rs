@@ -53,7 +53,7 @@ pub(crate) fn file(conclusion: &Conclusion, pictures: &CampaignPictures) -> Stri
     let (word, claim) = verdict.split_once("  ").unwrap_or_default();
     let class = match word {
         "HELD" if conclusion.warnings().is_empty() => "held",
-        "HELD" => "doubtful",
+        "HELD" | "DOUBTFUL" => "doubtful",
         _ => "broken",
     };
     let subject = match conclusion.findings.scenarios.as_slice() {
@@ -197,7 +197,8 @@ fn warnings(conclusion: &Conclusion) -> String {
         let doubt = one.warning.doubt;
         let what =
             text(&format!("{} ({})", doubt.what, one.warning.kind)) + &quoted(doubt.example.as_deref());
-        vec![subject(conclusion, one.warning.subject, one.scenario), what, text(&doubt.remedy)]
+        let remedy = text(&doubt.remedy) + &quoted(one.allow_line().as_deref());
+        vec![subject(conclusion, one.warning.subject, one.scenario), what, remedy]
     }));
     table(&["subject", "what is doubtful", "remedy"], &rows)
 }
