@@ -19,6 +19,7 @@ use crate::explore::requests::pool_with_controls;
 use crate::options::commands::{DEFAULT_DIRECTORY, FixedArgs};
 use crate::report::evidence::{ScenarioWarning, clause, paragraphs};
 use crate::report::review::ReviewItem;
+use crate::report::warning_class::{Strictness, WarningClass};
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::KnownTally;
 use crate::run::pool::{RunPace, processors};
@@ -28,6 +29,7 @@ use crate::store::bundle::{self, Bundle, FailureRate};
 use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure};
 use crate::store::scenarios;
 use baseline::FixBaseline;
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{RequestDeviation, Scenario};
 use serde_json::json;
 use std::fmt::Write as _;
@@ -43,6 +45,8 @@ const VARIATIONS: u64 = 200;
 const NEARBY_SEARCH: Duration = Duration::from_secs(10);
 const RELATED_SEARCH: Duration = Duration::from_secs(30);
 const FRESH_SEARCH: Duration = Duration::from_secs(20);
+/// Maximum number of further fresh seeds that may refute a warning.
+const REFUTING_SEEDS: u64 = 200;
 /// If the runs that it needs take longer than this, the former code is measured first.
 const SLOW: Duration = Duration::from_secs(60);
 
@@ -160,14 +164,39 @@ impl FixCheck<'_> {
             evidence.nearby = self.run_nearby(trials, &case)?;
             let may_shift =
                 self.is_drawn_for_programs() && options.rate.is_none() && evidence.lost_trigger.is_none();
-            if may_shift && trials.same.is_none() && evidence.hiding_kind().is_none() {
+            if may_shift && trials.same.is_none() && !evidence.is_hidden() {
                 self.run_shifted(trials, baseline, pace, &mut evidence)?;
-            } else if trials.same.is_none() && evidence.hiding_kind().is_none() {
+            } else if trials.same.is_none() && !evidence.is_hidden() {
                 self.run_relatives(trials, &baseline, pace, &mut evidence)?;
             }
         }
         evidence.fresh = self.run_fresh(trials, pace, &evidence)?;
+        if evidence.verdict().0 == FixVerdict::Fixed {
+            self.refute_warnings(trials, &mut evidence)?;
+        }
         Ok(evidence)
+    }
+
+    /// Runs further fresh seeds while there is a warning that the few so far may have by chance.
+    fn refute_warnings(
+        &self,
+        trials: &mut FixTrials<'_, '_>,
+        evidence: &mut FixEvidence,
+    ) -> Result<(), UserError> {
+        let fresh = std::mem::take(&mut evidence.fresh);
+        let earlier = evidence.examined();
+        let search = self.options.limit.unwrap_or(trials.began.elapsed() + FRESH_SEARCH / self.jobs as u32);
+        let until = |counts: &StageCounts| {
+            let mut sum = earlier.clone();
+            sum.merge(&counts.examined);
+            if has_refutable_warning(&sum) { search } else { Duration::ZERO }
+        };
+        let runs = fresh.held + REFUTING_SEEDS;
+        let first_seed = evidence.first_seed;
+        evidence.fresh = trials.extend_stage("fresh seeds", fresh, runs, &until, &|number| {
+            Some(self.drawn(first_seed + number))
+        })?;
+        Ok(())
     }
 
     fn run_nearby(&self, trials: &mut FixTrials<'_, '_>, case: &Trial) -> Result<StageCounts, UserError> {
@@ -251,9 +280,8 @@ impl FixCheck<'_> {
         evidence: &FixEvidence,
     ) -> Result<StageCounts, UserError> {
         let (seeds, limit) = (evidence.seeds_needed(), self.limit());
-        let is_decided = evidence.rules_out_variations()
-            || evidence.hiding_kind().is_some()
-            || !trials.others.met.is_empty();
+        let is_decided =
+            evidence.rules_out_variations() || evidence.is_hidden() || !trials.others.met.is_empty();
         if !is_decided && trials.same.is_none() {
             trials.console.note(&pace.estimate(seeds, limit));
         }
@@ -277,31 +305,16 @@ impl FixCheck<'_> {
     ) -> Result<u8, UserError> {
         // A change that silences the line of a judge also makes its failure disappear.
         let examined = evidence.examined();
-        let warnings = ScenarioWarning::all_of(self.scenario.name(), &examined);
+        let warnings = ScenarioWarning::all_of(self.scenario.name(), &examined, Strictness::Strict);
         let known = KnownTally::of(self.scenario);
         let items: Vec<_> = ReviewItem::all_of(self.scenario.name(), &examined, &known).collect();
-        // The evidence of a test quotes the kind of a failure that has become an item.
-        let remains = examined
-            .subjects()
-            .values()
-            .filter_map(|subject| subject.example())
-            .any(|(_, quoted)| quoted == kind.name);
         let (verdict, reason) = match evidence.verdict() {
-            (FixVerdict::Fixed, _)
-                if items.iter().any(|item| item.is_strict || (remains && item.known.is_none())) =>
-            {
-                (
-                    FixVerdict::Undecided,
-                    "faults now cause an item to review; mark it as known if it is intended".to_owned(),
-                )
-            }
-            (FixVerdict::Fixed, reason) if warnings.iter().any(|warning| warning.is_strict) => {
-                let remedy = "; a strict test needs it corrected, or named in `allow_warnings`";
-                (FixVerdict::Undecided, reason + &clause(&warnings) + remedy)
-            }
-            (FixVerdict::Fixed, reason) => {
-                (FixVerdict::Fixed, reason + &evidence.left_out() + &clause(&warnings))
-            }
+            (FixVerdict::Fixed, _) if items.iter().any(|item| item.known.is_none()) => (
+                FixVerdict::Undecided,
+                "faults now cause an item to review; mark it as known if it is intended".to_owned(),
+            ),
+            (FixVerdict::Fixed, _) if !warnings.is_empty() => (FixVerdict::Undecided, doubt_of(&warnings)),
+            (FixVerdict::Fixed, reason) => (FixVerdict::Fixed, reason + &evidence.left_out()),
             other => other,
         };
         let (code, verdict) = verdict.code_and_word();
@@ -352,6 +365,17 @@ impl FixCheck<'_> {
         console.print(&format!("{text}\n{}  {reason}\n", style(paint, verdict)))?;
         Ok(code)
     }
+}
+
+fn has_refutable_warning(evidence: &Evidence) -> bool {
+    evidence
+        .warnings()
+        .any(|warning| WarningClass::of(warning.subject, warning.kind) != WarningClass::Observed)
+}
+
+/// Returns the reason for which warnings leave a fix undecided.
+fn doubt_of(warnings: &[ScenarioWarning<'_>]) -> String {
+    format!("the failure did not recur, but these runs do not prove a fix{}", clause(warnings))
 }
 
 /// Returns the invariant that a bundle broke, and how.

@@ -1,7 +1,7 @@
 //! `fixed` for a fault at a request. It tries every fault at every request of the affected tests, so it needs no statistics.
 
 use super::verdict::FixVerdict;
-use super::{FixCheck, violation};
+use super::{FixCheck, doubt_of, violation};
 use crate::base::hint::ReplayHint;
 use crate::base::progress::Meter;
 use crate::base::text::{Console, Paint, abbreviated, count, grouped};
@@ -9,8 +9,10 @@ use crate::base::user_error::UserError;
 use crate::explore::requests::tally::RequestTally;
 use crate::explore::requests::{JudgedSchedule, RepeatedExploration, require_request_support};
 use crate::options::commands::DEFAULT_DIRECTORY;
+use crate::report::evidence::{ScenarioWarning, paragraphs};
 use crate::report::requests::outcomes;
 use crate::report::review::ReviewItem;
+use crate::report::warning_class::{Strictness, WarningClass};
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::{KnownTally, review_items, short_id};
 use crate::run::trial::Trial;
@@ -37,7 +39,9 @@ struct RequestEvidence {
     is_undecided: bool,
     /// It has the items to review of such schedules.
     nearest: Evidence,
-    /// The first run of each of those, by its kind.
+    /// What the judges examined in all schedules.
+    examined: Evidence,
+    /// The first run of each item to review, by its kind.
     reviewed: BTreeMap<String, Trial>,
 }
 
@@ -113,8 +117,17 @@ impl FixCheck<'_> {
         let known = KnownTally::of(scenario);
         let mut items: Vec<_> = ReviewItem::all_of(scenario.name(), &evidence.nearest, &known).collect();
         let identity = bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
-        let (verdict, reason) =
-            evidence.verdict(&*again, identity.is_some_and(|identity| identity.rule == NO_RECOVERY));
+        let mut warnings = ScenarioWarning::all_of(scenario.name(), &evidence.examined, Strictness::Strict);
+        // Only the affected tests have run, so other judges than the one that failed may have had nothing to examine.
+        warnings.retain(|ScenarioWarning { warning, .. }| {
+            warning.subject == kind.invariant
+                || WarningClass::of(warning.subject, warning.kind) == WarningClass::Observed
+        });
+        let needs_repeats = identity.is_some_and(|identity| identity.rule == NO_RECOVERY);
+        let (verdict, reason) = match evidence.verdict(&*again, needs_repeats) {
+            (FixVerdict::Fixed, _) if !warnings.is_empty() => (FixVerdict::Undecided, doubt_of(&warnings)),
+            other => other,
+        };
         let (code, verdict) = verdict.code_and_word();
 
         let directory = options.out.as_deref().unwrap_or(Path::new(DEFAULT_DIRECTORY));
@@ -142,6 +155,7 @@ impl FixCheck<'_> {
                 "verdict": verdict.to_lowercase(), "reason": reason,
                 "requests": { "tests": again.census().tests, "schedules": again.schedules(), "verdicts": evidence.tally.verdicts },
                 "failure": found.map(|found| json!({ "what": violation(&found), "bundle": path })),
+                "warnings": warnings.iter().map(ScenarioWarning::json).collect::<Vec<_>>(),
                 "other_kinds": others, "review": items.iter().map(|item| item.json()).collect::<Vec<_>>(),
             });
             return console.print_json(&format!("{object}\n")).map(|()| code);
@@ -158,6 +172,9 @@ impl FixCheck<'_> {
             );
         }
         text.extend(others.iter().map(SavedFailure::line));
+        if code == 2 && !warnings.is_empty() {
+            text += &format!("\n{}\n", paragraphs(&warnings, "seed", console.paint()).trim_end());
+        }
         let style = if code == 0 { Paint::good } else { Paint::bad };
         console.print(&format!("{text}\n{}  {reason}\n", style(console.paint(), verdict))).map(|()| code)
     }
@@ -177,6 +194,7 @@ impl FixCheck<'_> {
         let ended =
             again.run(again.schedules(), &mut |JudgedSchedule { trial, outcome, tally, remainder }| {
                 evidence.tally.merge(&tally);
+                evidence.examined.merge(&outcome.evidence);
                 if evidence.schedules() <= again.nearest() {
                     evidence.is_undecided |= remainder.is_some();
                     evidence.nearest.merge(&outcome.evidence);

@@ -24,18 +24,27 @@ pub(super) struct StageCounts {
     pub(super) known: u64,
     /// The kind of the first of them that was not merely another test of the same suite.
     pub(super) known_kind: Option<String>,
+    /// A run with an excused failure is no evidence either.
+    pub(super) excused: u64,
+    /// Number of those in which the excused failure was one of the same invariant.
+    pub(super) excused_same: u64,
     pub(super) refused: u64,
-    /// What the judges examined in the runs that held.
+    /// What the judges examined in the runs that held or were excused.
     pub(super) examined: Evidence,
 }
 
 impl StageCounts {
+    pub(super) fn runs(&self) -> u64 {
+        self.held + self.same + self.other + self.known + self.excused + self.refused
+    }
+
     pub(super) fn text(&self) -> String {
         let counts = [
             (self.held, "held"),
             (self.same, "failed in the same way"),
             (self.other, "broke something else"),
             (self.known, "ended in a known failure"),
+            (self.excused, "had an excused failure"),
             (self.refused, "could not be run"),
         ];
         let parts: Vec<_> = counts
@@ -47,7 +56,10 @@ impl StageCounts {
     }
 
     pub(super) fn json(&self) -> Value {
-        json!({ "held": self.held, "same": self.same, "other": self.other, "known": self.known, "refused": self.refused })
+        json!({
+            "held": self.held, "same": self.same, "other": self.other, "known": self.known,
+            "excused": self.excused, "refused": self.refused,
+        })
     }
 }
 
@@ -69,7 +81,7 @@ pub(super) struct FixTrials<'a, 'c> {
     pub(super) others: OtherFailures,
 }
 
-/// A stage replaces the runs that end in known failures, until they are this many times as many as it needs.
+/// A stage replaces the runs that end in known failures or have excused ones, until they are this many times as many as it needs.
 const MOST_KNOWN: u64 = 10;
 
 impl FixTrials<'_, '_> {
@@ -94,10 +106,22 @@ impl FixTrials<'_, '_> {
         limit: &dyn Fn(&StageCounts) -> Duration,
         case: &dyn Fn(u64) -> Option<Result<Trial, UserError>>,
     ) -> Result<StageCounts, UserError> {
-        let mut counts = StageCounts::default();
-        let mut done = 0;
+        self.extend_stage(name, StageCounts::default(), runs, limit, case)
+    }
+
+    /// Continues a stage with its next cases, up to `runs` in all.
+    pub(super) fn extend_stage(
+        &mut self,
+        name: &str,
+        mut counts: StageCounts,
+        runs: u64,
+        limit: &dyn Fn(&StageCounts) -> Duration,
+        case: &dyn Fn(u64) -> Option<Result<Trial, UserError>>,
+    ) -> Result<StageCounts, UserError> {
+        let mut done = counts.runs();
         while self.same.is_none() && self.began.elapsed() < limit(&counts) {
-            let end = runs.saturating_add(counts.known.min(runs.saturating_mul(MOST_KNOWN)));
+            let replaced = (counts.known + counts.excused).min(runs.saturating_mul(MOST_KNOWN));
+            let end = runs.saturating_add(replaced);
             let cases = (done..end.min(done + self.batch)).map_while(case);
             let batch = cases.map(|case| Ok((case?, None))).collect::<Result<Vec<_>, UserError>>()?;
             if batch.is_empty() || (!self.others.met.is_empty() && self.began.elapsed() >= self.search_until)
@@ -148,7 +172,10 @@ impl FixTrials<'_, '_> {
                 counts.known_kind.get_or_insert_with(|| kinds[0].name.clone());
             }
         } else {
-            counts.held += 1;
+            let excused = outcome.evidence.excused();
+            counts.held += u64::from(excused.is_empty());
+            counts.excused += u64::from(!excused.is_empty());
+            counts.excused_same += u64::from(excused.contains(self.kind.invariant.as_str()));
             outcome.evidence.set_seed(case.seed);
             counts.examined.merge(&outcome.evidence);
         }

@@ -3,6 +3,7 @@
 use super::trials::StageCounts;
 use crate::base::text::{count, grouped};
 use crate::report::evidence::is_property;
+use crate::report::warning_class::WarningClass;
 use crate::store::bundle::FailureRate;
 use seedfast_sim::evidence::Evidence;
 
@@ -11,7 +12,7 @@ const SEEDS_WITHOUT_RATE: u64 = 1_000;
 /// Shifted variations keep the numbers and settings of one case, so this many fresh seeds have to hold as well.
 const FEWEST_SEEDS: u64 = 8;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(super) enum FixVerdict {
     Fixed,
     NotFixed,
@@ -83,27 +84,49 @@ impl FixEvidence {
         kind.filter(|_| self.nearby.known >= self.nearby.held)
     }
 
+    /// Whether the runs with the failure's trigger still violate its invariant, and are only excused.
+    fn is_only_excused(&self) -> bool {
+        let excused = self.bundle.excused_same + self.nearby.excused_same;
+        excused > 0 && excused >= self.bundle.held + self.nearby.held
+    }
+
+    /// Whether no number of runs without the trigger could confirm the fix.
+    pub(super) fn is_hidden(&self) -> bool {
+        self.hiding_kind().is_some() || self.is_only_excused()
+    }
+
     /// Formats how many runs are no evidence, as the end of a verdict.
     pub(super) fn left_out(&self) -> String {
         let known = match self.total(|stage| stage.known) {
             0 => String::new(),
             runs => format!("; this leaves out {} with a known failure", count(runs, "run")),
         };
-        known + if self.bundle.refused > 0 { "; the bundle itself could not be run" } else { "" }
+        let excused = match self.total(|stage| stage.excused) {
+            0 => String::new(),
+            runs => format!("; this leaves out {} with an excused failure", count(runs, "run")),
+        };
+        known + &excused + if self.bundle.refused > 0 { "; the bundle itself could not be run" } else { "" }
     }
 
-    /// Returns what the judges examined in the runs that decide.
+    /// Returns what the judges examined in the runs that decide, and what any run has shown.
     pub(super) fn examined(&self) -> Evidence {
-        let mut examined = self.shifted.examined.clone();
+        let is_observed =
+            |subject: &str, kind: &str| WarningClass::of(subject, kind) == WarningClass::Observed;
         // A shrunk case lacks most faults on purpose.
-        examined.allow(|subject, _| !is_property(subject));
+        let mut examined = self.shifted.examined.clone();
+        examined.allow(|subject, kind| !is_property(subject) && !is_observed(subject, kind));
+        for stage in [&self.bundle, &self.saved, &self.nearby] {
+            let mut observed = stage.examined.clone();
+            observed.allow(|subject, kind| !is_observed(subject, kind));
+            examined.merge(&observed);
+        }
         examined.merge(&self.fresh.examined);
         examined
     }
 
     pub(super) fn rules_out_seeds(&self) -> bool {
         !self.has_recurred()
-            && self.hiding_kind().is_none()
+            && !self.is_hidden()
             && self.lost_trigger.is_none()
             && self.rate.is_some()
             && !self.is_rate_biased
@@ -141,6 +164,10 @@ impl FixEvidence {
                  another bundle"
             );
             (FixVerdict::Undecided, reason)
+        } else if self.is_only_excused() {
+            let reason = "the bundle or its variations still have such a failure, which is now excused; `replay` of the \
+                bundle has a note that says why";
+            (FixVerdict::Undecided, reason.to_owned())
         } else if let Some(place) = &self.lost_trigger {
             let reason = format!(
                 "the failure's trigger no longer exists: no thread is preempted {place}, so the race may only be harder \
@@ -170,6 +197,8 @@ impl FixEvidence {
                 "the scenario refused seeds"
             } else if fresh.known > fresh.held {
                 "most ended in known failures, which may hide it"
+            } else if fresh.excused > fresh.held {
+                "most had an excused failure, and count for nothing"
             } else if self.variation_rate.is_none() {
                 "--for allows more time, and a lower --confidence needs fewer runs; so may a `shrink` before the fix"
             } else {
@@ -206,7 +235,7 @@ impl FixEvidence {
             }
         });
         let mut text = format!("  former rate  {rate}\n  the bundle   {}\n", self.bundle.text());
-        if self.saved.held + self.saved.same + self.saved.other + self.saved.known > 0 {
+        if self.saved.runs() > self.saved.refused {
             text += &format!("  more bundles {}\n", self.saved.text());
         }
         text += &format!("  variations   {}\n", self.nearby.text());
