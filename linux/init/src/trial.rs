@@ -115,7 +115,9 @@ impl TrialReport {
         let mut errors = BTreeSet::new();
         let failed = tests.values().filter(|test| test.ending.is_failure() && errors.insert(&test.error));
         summary.extend(
-            failed.take(MAX_ERRORS).map(|one| format!("\nleft out: {}: {}", one.test.name, one.error)),
+            failed
+                .take(MAX_ERRORS)
+                .map(|one| format!("\nfails, so fix or deselect it: {}: {}", one.test.name, one.error)),
         );
         match requests {
             1.. => Ok(summary),

@@ -16,7 +16,7 @@ fn project(report: impl AsRef<[u8]>) -> Scratch {
 
 /// Returns the errors of the tests that fail.
 fn errors(report: impl AsRef<[u8]>) -> Value {
-    in_directory(&project(report), EXPLORE).exits(0).json()["exploration"]["requests"]["left_out"].clone()
+    in_directory(&project(report), EXPLORE).exits(1).json()["exploration"]["requests"]["left_out"].clone()
 }
 
 #[test]

@@ -46,6 +46,7 @@ fn each_test_gets_its_verdict_whatever_the_jobs_and_shards() {
         [
             "tests (fault at a request): INCR at charge in shop.py, on key charges",
             "tests (fault at a request): LOCK at succeeds in shop.py, on key cart",
+            "tests: test_shop.Shop.test_wrong: AssertionError: self.assertEqual(shop.call(\"GET price\"), #)",
         ]
     );
     let requests = &whole["exploration"]["requests"];

@@ -251,9 +251,53 @@ fn a_known_failure_covers_one_key_unless_its_pattern_has_none() {
 }
 
 #[test]
+fn a_test_that_fails_without_faults_is_a_finding_until_it_is_known() {
+    let scratch = plain("verdicts-failing", UNITTEST);
+    let passing = "app.wrap()";
+    let mut bodies = vec!["assert app.call('INCR a') == 2", "app.time.sleep(9999)", "app.os._exit(3)"];
+    bodies.extend([passing; 3]);
+    put_tests(&scratch, &bodies);
+    in_directory(&scratch, EXPLORE)
+        .exits(1)
+        .prints("FINDING  without any fault, tests-0: test_app.App.test_0 failed at test_app.py:3")
+        .prints("deselect it in the `command` of its suite, or mark it as known")
+        .prints(".repro\n  if known")
+        .prints("3 findings; tried 12 of 12 faults in 3 of 6 tests");
+    in_directory(&scratch, &format!("{EXPLORE} --test test_3")).exits(0);
+
+    let found = in_directory(&scratch, &format!("{EXPLORE} --bound 0 --json")).exits(1).json();
+    let bundles = strings(&found["signatures"], "bundle");
+    assert_eq!(bundles.len(), 3);
+    for bundle in bundles {
+        in_directory(&scratch, &format!("replay {bundle}")).exits(1).prints("recorded the same trace");
+    }
+    make_known(&scratch, &found["signatures"]);
+    in_directory(&scratch, &format!("{EXPLORE} --bound 0 --strict")).exits(0).prints("(3 known)");
+    bodies[3] = "assert False";
+    put_tests(&scratch, &bodies);
+    in_directory(&scratch, &format!("{EXPLORE} --bound 0")).exits(1).prints(": 1 finding");
+}
+
+#[test]
+fn a_failing_test_of_a_whole_suite_is_a_finding_and_hides_no_other() {
+    let scratch = plain("verdicts-failing-part", "command = 'python3 -S test_app.py'\njunit = 'r.xml'");
+    let runner = "import app
+try: result = '' if app.charge() == 1 else '<failure>twice</failure>'
+except OSError: result = ''
+cases = f'<testcase name=\"a\"><failure>wrong</failure></testcase><testcase name=\"b\">{result}</testcase>'
+with open('r.xml', 'w') as report: report.write(f'<testsuite>{cases}</testsuite>')";
+    scratch.put("test_app.py", runner);
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+    let kinds = ["tests (fault at a request): SELECT charge at charge in app.py", "tests: a: wrong"];
+    assert_eq!(strings(&found["signatures"], "kind"), kinds);
+    make_known(&scratch, &found["signatures"]);
+    in_directory(&scratch, &format!("{EXPLORE} --strict")).exits(0);
+}
+
+#[test]
 fn a_pass_that_checks_little_has_a_warning() {
     let scratch = plain("verdicts-empty", "command = 'python3 -m unittest && python3 -m unittest'");
-    put_tests(&scratch, &["app.wrap()", "assert False", "self.skipTest('')"]);
+    put_tests(&scratch, &["app.wrap()", "self.skipTest('')", "self.skipTest('')"]);
     let warnings = |line: &str| {
         let found = in_directory(&scratch, &format!("{line} --strict --json")).exits(1).json();
         strings(&found["warnings"], "kind").join(" ")

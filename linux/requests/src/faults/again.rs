@@ -66,6 +66,8 @@ impl FindingSchedules {
             return Ok(None);
         }
         let (mut space, census) = survey::run(&survey, tests, &mut |_, _| ControlFlow::Continue(()))?;
+        // The caller reads from the census which tests fail without faults.
+        space.failed.clear();
         let mut schedules = std::mem::take(&mut space.schedules);
         let distance = |schedule: &_| {
             let deviation = space.deviation(*schedule);

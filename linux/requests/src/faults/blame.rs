@@ -41,7 +41,7 @@ pub(super) fn restate(outcome: &mut Outcome) {
     }
 }
 
-fn headline(sentence: &str) -> String {
+pub(super) fn headline(sentence: &str) -> String {
     mask(sentence.lines().next().unwrap_or_default())
 }
 

@@ -71,13 +71,14 @@ impl<K: Ord, V: Clone> RunCache<K, V> {
     }
 }
 
-/// The numbered schedules. Number 0 is the first baseline.
+/// The numbered schedules: the first baseline, the other baselines that have failed, and then the faults.
 pub(crate) struct RequestSpace {
     scenario: &'static dyn Scenario,
     seed: u64,
     threads: WorkerThreads,
     baselines: Vec<BaselineRun>,
-    /// The schedules from number 1 on.
+    /// The indices of the baselines that are run again from number 1 on, so that their failures are reported.
+    failed: Vec<usize>,
     schedules: Vec<RequestSchedule>,
     /// The fault of the finding for which the tests are explored again.
     former: Option<RequestDeviation>,
@@ -96,7 +97,13 @@ pub(crate) struct RequestSpace {
 
 impl RequestSpace {
     fn schedule(&self, number: u64) -> Option<RequestSchedule> {
-        number.checked_sub(1).map(|index| self.schedules[index as usize])
+        (number as usize).checked_sub(1 + self.failed.len()).map(|index| self.schedules[index])
+    }
+
+    /// Returns the baseline whose failure a schedule reports.
+    fn failed_baseline(&self, number: u64) -> Option<&BaselineRun> {
+        let index = self.failed.get((number as usize).checked_sub(1)?)?;
+        Some(&self.baselines[*index])
     }
 
     /// Returns a schedule's fault, without its call site.
@@ -157,9 +164,14 @@ impl NumberedSchedules for RequestSpace {
             Some(schedule) if self.defers_repeat(schedule) => self.unrepeated_trial(schedule),
             Some(schedule) => self.trial_of(schedule),
             None => {
+                let failed = self.failed_baseline(number);
+                let mut plan = failed.unwrap_or(&self.baselines[0]).plan.clone();
                 // The survey has judged its repeat.
-                let mut plan = self.baselines[0].plan.clone();
                 plan.remove(&PlanKey::TestRepeats);
+                if failed.is_some() {
+                    // In every other schedule, a suite that runs as a whole ignores its failing tests.
+                    plan.workload.retain(|key, _| !matches!(key, PlanKey::LeftOut(_)));
+                }
                 Trial { seed: self.seed, plan }
             }
         })
@@ -200,6 +212,8 @@ impl NumberedSchedules for RequestSpace {
             tally = RunComparison { runner, schedule, run }.conclude(number, trial, outcome)?;
             // The replay that confirms a finding then also shows that no checkpoint has changed it.
             forgo_checkpoints(trial);
+        } else if let Some(baseline) = self.failed_baseline(number) {
+            tally = baseline.tally_failures(number, outcome);
         } else {
             survey::add_coverage(&self.baselines, &mut outcome.evidence);
         }

@@ -1,5 +1,6 @@
 //! Runs each test by itself without faults, which gives its verdict and its requests.
 
+use super::blame::headline;
 use super::remains::BaselineRemains;
 use super::traffic::{self, SeenRequest};
 use super::{RequestSpace, RunCache, order};
@@ -7,13 +8,17 @@ use crate::wire::sessions::explain_failed_test;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{
-    Census, CensusLevel, REPEATABLE, RequestCensus, RequestSurvey, RunPool, TOO_LONG, clipped, execute, mask,
-    set_deadline, short_id, stretched, test_name, without_advice,
+    Census, CensusLevel, FINDING, FailureKind, REPEATABLE, RequestCensus, RequestGroup, RequestSurvey,
+    RequestTally, RunPool, TOO_LONG, clipped, execute, mask, set_deadline, short_id, stretched, test_name,
+    without_advice,
 };
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Fault, NoTrace, Plan, PlanKey, RepeatMode, SuiteTest, TestEnding, TestExecution, World};
+use seedfast_sim::{
+    Fault, KnownFailures, NoTrace, Outcome, Plan, PlanKey, RepeatMode, SuiteTest, TestEnding, TestExecution,
+    World,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Instant;
@@ -44,9 +49,11 @@ pub(super) struct BaselineRun {
     pub(super) start_cost: u64,
     events: u64,
     has_passed: bool,
-    /// Whether a server or a judge of the cluster has failed, which is reported and not only left out.
+    /// Whether a test has failed. One that the simulator has stopped or refused has neither passed nor failed.
+    has_failed_test: bool,
+    /// Whether a server or a judge of the cluster has failed.
     breaks_cluster: bool,
-    /// The tests that have failed, with the reasons. A runner that cannot select a test runs several.
+    /// The tests that are left out, with the reasons. A runner that cannot select a test runs several.
     pub(super) failures: Vec<(String, String)>,
 }
 
@@ -140,6 +147,11 @@ pub(super) fn baseline(
         requests,
         events: outcome.events,
         has_passed: outcome.broken.is_none(),
+        has_failed_test: outcome
+            .activity
+            .tests
+            .iter()
+            .any(|test| test.ending.is_failure() && test.ending != TestEnding::Busy),
         breaks_cluster: outcome.failures.iter().any(|failure| {
             let identity = &failure.identity;
             identity.invariant != "stuck"
@@ -194,7 +206,12 @@ pub(super) fn number(
         max_turns: survey.max_turns,
     };
     let (schedules, skipped) = order::schedules(&baselines, &survey.bounds);
-    let mut levels = vec![CensusLevel { schedules: 1, ..CensusLevel::default() }];
+    // Schedule 0 shows the failure of the first baseline, unless that has passed by ignoring some of its tests.
+    let is_shown_first = |index: usize| index == 0 && !baselines[0].has_passed;
+    let failed: Vec<usize> = (0..baselines.len())
+        .filter(|&index| baselines[index].has_failed() && !is_shown_first(index))
+        .collect();
+    let mut levels = vec![CensusLevel { schedules: 1 + failed.len() as u64, ..CensusLevel::default() }];
     if survey.bounds.bound > 0 && baselines.iter().any(|run| run.has_passed) {
         let schedules = schedules.len() as u64;
         let by_last_deviation = BTreeMap::from([(DeviationKind::Requests, schedules)]);
@@ -205,6 +222,7 @@ pub(super) fn number(
         seed: survey.bounds.seed,
         threads: survey.threads.clone(),
         baselines,
+        failed,
         schedules,
         former: None,
         symptoms: RunCache::new(),
@@ -217,8 +235,24 @@ pub(super) fn number(
     (space, Census { bounds: survey.bounds.clone(), levels, requests: Some(found) })
 }
 
-/// Warns of each suite of which an exploration checks little or nothing.
+/// Warns of each test without a verdict, and of each suite of which an exploration checks little or nothing.
 pub(super) fn add_coverage(baselines: &[BaselineRun], evidence: &mut Evidence) {
+    let undecided = baselines.iter().filter(|run| !run.has_failed()).flat_map(|run| &run.failures);
+    // A sample omits long tests on purpose.
+    for (test, why) in undecided.filter(|(_, why)| why != TOO_LONG) {
+        let doubt = Doubt::new(
+            "it is left out, because it has no verdict even without faults",
+            "deselect it, or add what it needs to the cluster",
+        );
+        evidence.of(&format!("test {}", mask(test))).warn("left-out", doubt.with_example(&mask(why)));
+    }
+    // The baselines that have passed are no schedules, but count against those that end in a known failure.
+    let passed = baselines.iter().filter(|run| run.has_passed).count() as u64;
+    let (subject, warning) = KnownFailures::WARNING;
+    if baselines.iter().any(BaselineRun::has_failed) {
+        evidence.of(subject).weigh(warning, 0, passed, || unreachable!("no run is doubtful"));
+    }
+
     let suites: BTreeSet<_> = baselines.iter().flat_map(|run| &run.test).map(|test| &test.suite).collect();
     for suite in suites {
         let runs = baselines.iter().filter(|run| run.test.as_ref().is_some_and(|test| test.suite == *suite));
@@ -248,6 +282,29 @@ pub(super) fn add_coverage(baselines: &[BaselineRun], evidence: &mut Evidence) {
 }
 
 impl BaselineRun {
+    fn has_failed(&self) -> bool {
+        self.has_failed_test || self.breaks_cluster
+    }
+
+    /// Makes a finding of each test that has failed in the schedule that runs this baseline again.
+    pub(super) fn tally_failures(&self, number: u64, outcome: &Outcome) -> RequestTally {
+        let mut tally = RequestTally::default();
+        for failure in outcome.failures.iter().filter(|_| !self.breaks_cluster) {
+            let sentence = headline(failure.headline.as_ref().unwrap_or(&failure.what));
+            let group = RequestGroup {
+                schedules: 1,
+                tests: self.test.iter().map(SuiteTest::key).collect(),
+                faults: BTreeSet::new(),
+                first: number,
+                sentence: format!("without any fault, {sentence}"),
+                story: Vec::new(),
+            };
+            let kind = FailureKind::of_identity(&failure.identity).name;
+            tally.groups.entry(FINDING.to_owned()).or_default().insert(kind, group);
+        }
+        tally
+    }
+
     /// Keeps the requests of the tests that have passed. `violation` describes the failure of the run, if it has one.
     fn apply_verdicts(&mut self, selected: &SuiteTest, tests: &[TestExecution], violation: Option<String>) {
         let passed = Vec::from_iter(tests.iter().filter(|test| test.ending == TestEnding::Passed));

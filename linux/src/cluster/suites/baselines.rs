@@ -324,7 +324,8 @@ impl Cluster {
                 Doubt::new("no test sends a request over TCP", "check that they use no mocks or Unix sockets")
             });
         }
-        for test in left_out_by(request.plan) {
+        // An exploration reports these tests as failures.
+        for test in left_out_by(request.plan).filter(|_| request.plan.has(&PlanKey::DrawnTests)) {
             let whole = SuiteTest { name: String::new(), ..test.clone() };
             let executions = known.get(&only(&test)).or(known.get(&only(&whole))).into_iter().flatten();
             let doubt = Doubt::new(

@@ -220,9 +220,12 @@ impl Findings {
         new.into_iter()
     }
 
-    /// Returns the tests and the story of a kind, if it is the failure of a test after a fault at a request.
+    /// Returns the tests and the story of a kind, if it is the failure of a test after a fault at a request, or without any.
     pub(crate) fn test_finding(&self, signature: &Signature) -> Option<&RequestGroup> {
-        self.total.requests.finding(&signature.shown().kind().name).filter(|group| !group.story.is_empty())
+        self.total
+            .requests
+            .finding(&signature.shown().kind().name)
+            .filter(|group| !group.story.is_empty() || group.faults.is_empty())
     }
 
     /// Stores in the bundles of faults at requests what `fixed` has to explore again.

@@ -52,8 +52,9 @@ impl ScheduleCoverage {
         self.census.requests.as_ref()
     }
 
-    pub(crate) fn schedules(&self) -> u64 {
-        self.census.schedules()
+    /// Returns the number of schedules that have a deviation.
+    pub(crate) fn deviating_schedules(&self) -> u64 {
+        self.census.levels.iter().skip(1).map(|level| level.schedules).fold(0, u64::saturating_add)
     }
 
     fn lacks_tests(&self) -> bool {

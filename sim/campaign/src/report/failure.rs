@@ -89,10 +89,13 @@ fn next_steps(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> V
     };
     let mut steps = vec![("replay it", paint.bold(&replay))];
     steps.extend(shrunk.map(|path| ("shrunk", hint.replay_of(path))));
+    // Every exploration runs such a test, so it needs neither `fixed` nor a regression.
+    let needs_no_fault =
+        conclusion.findings.test_finding(signature).is_some_and(|group| group.faults.is_empty());
     if !failure.repeats && !failure.is_unconfirmed() {
         steps
             .push(("unreliable", "the bundle: its replay may fail in another way, or not at all".to_owned()));
-    } else if let Some(path) = bundle {
+    } else if let Some(path) = bundle.filter(|_| !needs_no_fault) {
         let command = |verb| {
             if is_further { hint.on_file(verb, path) } else { hint.on_bundle(verb, failure.seed, path) }
         };

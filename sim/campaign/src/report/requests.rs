@@ -67,7 +67,7 @@ pub(super) fn extent(conclusion: &Conclusion) -> String {
     };
     if let Some((census, coverage)) = census(conclusion).zip(conclusion.coverage.as_ref()) {
         let tried: u64 = conclusion.findings.total.requests.verdicts.values().sum();
-        text += &format!("; tried {} of {}", grouped(tried), count(coverage.schedules() - 1, "fault"));
+        text += &format!("; tried {} of {}", grouped(tried), count(coverage.deviating_schedules(), "fault"));
         if census.tests > 0 {
             text +=
                 &format!(" in {} of {}", grouped(census.tests_with_requests), count(census.tests, "test"));
@@ -154,8 +154,13 @@ pub(super) fn finding(conclusion: &Conclusion, signature: &Signature, paint: Pai
     let mut text = format!("{}  {}\n\n", paint.bad("FINDING"), paint.bold(&sentence(group)));
     text.extend(group.story.iter().map(|row| format!("  {row}\n")));
     text.extend(signature.shown().what.lines().skip(1).map(|line| format!("{:16}{line}\n", "")));
-    text.push('\n');
-    if group.faults.len() > 1 {
+    if !text.ends_with("\n\n") {
+        text.push('\n');
+    }
+    if group.faults.is_empty() {
+        text +=
+            "  advice       fix the test, deselect it in the `command` of its suite, or mark it as known\n";
+    } else if group.faults.len() > 1 {
         let _ = writeln!(text, "  caused by    {}", Vec::from_iter(group.faults.iter().cloned()).join(", "));
     }
     Some(text)

@@ -56,7 +56,7 @@ pub struct RequestGroup {
     pub schedules: u64,
     /// The affected tests, as the numbers of a plan that select them.
     pub tests: BTreeSet<String>,
-    /// The names of the faults.
+    /// The names of the faults. There are none if a test fails by itself.
     pub faults: BTreeSet<String>,
     /// The lowest schedule, which the other fields describe.
     pub first: u64,
