@@ -111,6 +111,9 @@ pub struct RequestLabel {
     /// A digest of the test and the error that the fault has caused, by which a later run recognises them. The
     /// [lasting symptom](Self::set_lasting) follows.
     pub symptom: String,
+    /// Whether all exits of the test runner have one kind. In labels up to 0.1.7, the request names an exit.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub groups_exits: bool,
 }
 
 impl RequestLabel {

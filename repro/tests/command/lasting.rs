@@ -68,7 +68,8 @@ fn a_former_regression_fails_until_its_present_kind_is_known() {
 #[test]
 fn a_subcommand_is_no_key() {
     let scratch = project("lasting-subcommand");
-    let app = "import os\ndef greet():\n    try: call('CLIENT SETINFO')\n    except OSError: os._exit(1)\n";
+    let app =
+        "import time\ndef greet():\n    try: call('CLIENT SETINFO')\n    except OSError: time.sleep(9999)\n";
     scratch.put("app.py", [include_str!("lasting/workers.py"), app].concat());
     scratch.put(
         "test_app.py",
@@ -77,4 +78,25 @@ fn a_subcommand_is_no_key() {
     let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
     let start = "tests (fault at a request): CLIENT";
     assert_eq!(strings(&found["signatures"], "kind"), [format!("{start} SETINFO at greet in app.py")]);
+}
+
+#[test]
+fn the_exits_of_a_runner_are_one_finding() {
+    let scratch = project("lasting-exits");
+    let app = "import os\ndef send(line):\n    try: call(line)\n    except OSError: os._exit(1)\n";
+    scratch.put("app.py", [include_str!("lasting/workers.py"), app].concat());
+    let tests = "import app, unittest
+class App(unittest.TestCase):
+    def test_one(self): app.send('SET a'); app.send('GET b')
+    def test_other(self): app.send('DEL c')";
+    scratch.put("test_app.py", tests);
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+    assert_eq!(strings(&found["signatures"], "kind"), ["tests (fault at a request): the runner exits"]);
+    let bundle = strings(&found["signatures"], "bundle")[0];
+    in_directory(&scratch, &format!("replay {bundle}")).exits(1).prints("the runner exits$");
+    in_directory(&scratch, &format!("fixed {bundle} -j1")).exits(1).prints("NOT FIXED");
+    in_directory(&scratch, &format!("keep {bundle}")).exits(0);
+    make_known(&scratch, strings(&found["signatures"], "known_line")[0]);
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).json();
+    assert_eq!(found["regressions"][0]["result"], "known");
 }

@@ -75,8 +75,8 @@ fn no_verdict_depends_on_messages_log_lines_or_names() {
         let findings = [
             "tests (fault at a request): INCR at charge_patiently in app.py, on key late",
             "tests (fault at a request): SELECT charge at charge in app.py",
-            "tests (fault at a request): SET at attempt in app.py, on key die",
             "tests (fault at a request): SET at attempt in app.py, on key hang",
+            "tests (fault at a request): the runner exits",
             "tests (no recovery): RuntimeError at migrate in app.py",
             &format!("tests (no recovery): hang at test_app.App.{leak}"),
         ];
@@ -318,16 +318,21 @@ try: app.wrap(); app.die(); result = ''
 except Exception: result = '<error/>'
 with open('r.xml', 'w') as report: report.write(f'<testcase name=\"a\">{result}</testcase>')";
     scratch.put("test_app.py", runner);
-    let ran = in_directory(&scratch, EXPLORE).exits(1);
-    ran.prints("tests (failed start)").prints("(fault at a request): SET at attempt");
-    assert!(!ran.out.contains("(fault at a request): GET"), "{}", ran.out);
+    // Each of the four faults at `GET schema` and at `SET die` ends the runner.
+    let exits = || {
+        let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+        assert_eq!(strings(&found["signatures"], "kind"), ["tests (fault at a request): the runner exits"]);
+        let has_failed_start = item_subjects(&found).iter().any(|item| item.contains("(failed start)"));
+        (found["signatures"][0]["seeds"].as_u64().unwrap(), has_failed_start)
+    };
+    assert_eq!(exits(), (4, true));
 
     scratch.put("test_app.py", runner.replace("app.wrap(); app.die()", "app.die(); app.wrap()"));
-    in_directory(&scratch, EXPLORE).exits(1).prints("(fault at a request): SET at attempt");
+    assert_eq!(exits(), (4, true));
 
     // Without a later failure, nothing shows that the tests had yet to begin.
     scratch.put("test_app.py", runner.replace("app.wrap(); ", ""));
-    in_directory(&scratch, EXPLORE).exits(1).prints("(fault at a request): GET");
+    assert_eq!(exits(), (8, false));
 }
 
 #[test]

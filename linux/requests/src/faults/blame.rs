@@ -145,8 +145,10 @@ impl RunComparison<'_> {
             shape += &format!("{VARIANT}{:04x}", request.shape_id as u16);
         }
         let symptom = symptom(&self.run.test);
-        let mut label = RequestLabel { shape, line: sender.line, function: sender.function, symptom };
         // A finding that is explored again keeps its kind, or it would count as fixed.
+        let groups_exits = space.former.as_ref().is_none_or(|former| former.label.groups_exits);
+        let mut label =
+            RequestLabel { shape, line: sender.line, function: sender.function, symptom, groups_exits };
         if !space.former.as_ref().is_some_and(|former| former.label.predates_keys()) {
             let former = space.former.as_ref().filter(|former| has_shape(&former.label, &label.shape));
             label.add_key(

@@ -1,7 +1,8 @@
 //! The runs of an exploration of requests: their traffic, and their failures in terms of the request.
 //!
 //! The cause of such a failure is the request and the function that sends it, whichever test or assertion notices. If the
-//! test does not recover, it is the lasting symptom instead. The plan has all these, so a replay gives the same kind.
+//! test does not recover, it is the lasting symptom instead, and all exits of a runner are one failure. The plan has all
+//! these, so a replay gives the same kind.
 
 use crate::cluster::Cluster;
 use crate::job::messages::{JobQuery, JobRequest};
@@ -140,6 +141,11 @@ impl Cluster {
             let again = if is_repeated { "it is sent again, and " } else { "" };
             failure.what = format!("if {clause}, {again}{}", consequence(test));
             failure.identity = deviation.identity(&test.test.suite, FAULT_AT_REQUEST, &names);
+            // A crash that has a line, such as a panic of Go, is the failure of one test.
+            if deviation.label.groups_exits && test.ending == TestEnding::Crashed && test.line.is_empty() {
+                failure.identity.program = "the runner exits".to_owned();
+                failure.identity.frames.clear();
+            }
         }
         // A server that was killed may need several starts, which the judge of crash loops bounds.
         let killed = match deviation.fault {

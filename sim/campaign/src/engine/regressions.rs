@@ -294,6 +294,7 @@ impl Campaign {
         // Any finding fails it, so it takes the kinds that `explore` reports today, and that known lines have.
         let mut deviation = deviation.clone();
         deviation.label.set_lasting("", "");
+        deviation.label.groups_exits = true;
         let again = require_request_support()?.explore_again(
             scenario,
             stored.seed,
