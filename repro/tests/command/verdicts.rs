@@ -202,6 +202,27 @@ fn a_lasting_failure_after_a_restart_is_a_finding_if_the_server_keeps_its_data()
 }
 
 #[test]
+fn a_false_assertion_after_a_retry_at_a_restarted_server_is_a_finding_unless_data_is_lost() {
+    // The server forgets a subscription in a restart, so the poll sees no holder and ends early.
+    let faults = |journal, take, poll| {
+        let body = format!("app.persist('{take}'); assert all(app.persist('{poll}') for _ in range(3))");
+        faults_of_findings("verdicts-holder", journal, &body)
+    };
+    assert_eq!(faults("data", "LOAD", "GET"), [""; 0]);
+    assert!(faults("data", "SUBSCRIBE", "PUBSUB").contains(&"server killed".to_owned()));
+    assert!(faults("/dev/null", "SUBSCRIBE", "PUBSUB").contains(&"server killed".to_owned()));
+    assert_eq!(faults("/dev/null", "LOAD", "RUN"), [""; 0]);
+}
+
+#[test]
+fn a_reply_that_the_caller_never_reads_cannot_be_missed() {
+    let scratch = plain("verdicts-unread", UNITTEST);
+    let body = r"c = app.socket.create_connection(('store', 7000)); c.send(b'SET a\n'); c.close(); app.time.sleep(1)";
+    put_tests(&scratch, &[body]);
+    in_directory(&scratch, EXPLORE).exits(0).prints("4 handled, 0 to review");
+}
+
+#[test]
 fn a_reader_that_notices_how_its_connection_ends_has_no_finding() {
     let body = "\n        end = app.read()\n        assert end != 'reset'\n        assert end != 'closed'";
     assert_eq!(faults_of_findings("verdicts-reader", "data", body), [""; 0]);

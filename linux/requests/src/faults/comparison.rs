@@ -328,16 +328,16 @@ impl<'a> RunComparison<'a> {
         let has_status = self.run.answer.is_some_and(|answer| answer.is_error);
         if !self.differs_from_twin()? {
             // Code that retries claims to have recovered. It may have repeated other requests too, in both twins.
-            let keeps_data = match self.schedule.fault {
-                LostRequest | LostReply => true,
-                ServerKilled => self.run.has_reloaded && self.request().shape.access >= DataAccess::Write,
+            let is_retried = match self.schedule.fault {
+                LostRequest | LostReply => self.run.is_retried,
+                ServerKilled => self.fails_after_restart()?,
                 _ => false,
             };
             // If nothing is written and each reply is right, the test can only have noticed the error itself.
             let is_harmless = self.baseline().requests.iter().all(|one| one.shape.access <= DataAccess::Read)
                 && !self.run.has_new_reply
                 && !self.run.repeats_others;
-            return Ok(keeps_data && self.run.is_retried && !is_harmless && !self.is_reported());
+            return Ok(is_retried && !is_harmless && !self.is_reported());
         }
         // It is right to report a broken connection, and any error if the request has had no effect.
         let is_right = match self.fails_in_call() {
@@ -346,6 +346,31 @@ impl<'a> RunComparison<'a> {
             _ => self.ignores_status() || (has_status && self.schedule.fault == LostRequest),
         };
         Ok(!is_right)
+    }
+
+    /// Whether the test fails after a retry at the restarted server, and no loss of data explains that.
+    fn fails_after_restart(&mut self) -> Result<bool, UserError> {
+        let run = self.run.clone();
+        let own = self.request();
+        // An error may be how the code reports that its session has ended, unless a write was repeated.
+        if run.test.ending != TestEnding::Failed || run.is_opaque() {
+            return Ok(run.has_reloaded && run.is_retried && own.shape.access >= DataAccess::Write);
+        }
+        let mut to_server =
+            self.baseline().requests.iter().filter(|one| one.place.server == own.place.server);
+        if !run.has_reloaded && to_server.any(|one| one.shape.uses_stored_data()) {
+            return Ok(false);
+        }
+        // A wrong reply can end a poll early, so counting its requests shows no retry. Surviving a reset does.
+        Ok(run.is_retried
+            || (run.has_answered_copy
+                && self.control(self.schedule.request, LostReply)?.test.ending == TestEnding::Passed))
+    }
+
+    /// Whether the caller has closed its connection without reading the reply, so that there was none to lose.
+    pub(super) fn ignores_reply(&self) -> bool {
+        let is_unread = self.run.seen.is_some_and(|(read, _)| read <= self.request().place.reply);
+        matches!(self.schedule.fault, LostReply | CallerKilled) && is_unread && self.run.closed.is_some()
     }
 
     pub(super) fn repeats_own_write(&self) -> bool {

@@ -105,9 +105,10 @@ pub(super) const OUTAGE: RequestVerdict = review(
 type RowCondition = fn(&mut RunComparison<'_>) -> Result<bool, UserError>;
 
 /// The first row that applies decides. A condition makes the further runs that it needs.
-const TABLE: [(RowCondition, RequestVerdict); 24] = [
+const TABLE: [(RowCondition, RequestVerdict); 25] = [
     // Nothing excuses these.
     (|it| Ok(it.run.breaks_cluster), VIOLATED),
+    (|it| Ok(it.run.injected.is_none() && it.ignores_reply()), TOLERATED),
     (|it| Ok(it.run.injected.is_none()), MISSED),
     (|it| Ok(it.run.has_exit), EXITED),
     // While the application loads, no test can receive the error. Only a hook shows when that has ended.

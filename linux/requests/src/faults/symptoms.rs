@@ -28,6 +28,8 @@ pub(super) struct RunSymptoms {
     pub(super) answer: Option<ServiceAnswer>,
     /// Whether the request was sent once more than without the fault, and not refused.
     pub(super) is_retried: bool,
+    /// Whether a copy of the request has had a reply after the fault. That may also be the next round of a poll.
+    pub(super) has_answered_copy: bool,
     /// How the request was sent again after its reply was held.
     pub(super) resend: Option<RequestResend>,
     /// Whether a request has had a reply that it never has without the fault.
@@ -166,6 +168,11 @@ impl RunSymptoms {
             has_waited: has_rule(NO_TIMEOUT),
             answer: service_answer(activity, &requests, test.node, own),
             is_retried: is_retried(&baseline.requests, own, &requests),
+            has_answered_copy: own.shape.access != DataAccess::Routine
+                && requests.iter().any(|one| {
+                    let is_copy = one.digest == own.digest && is_on_route(one.place);
+                    is_copy && one.at > injected && one.has_reply && !one.traits.is_error
+                }),
             resend: match schedule.fault {
                 RequestFault::HeldReply(_) => {
                     RequestResend::find(&baseline.requests, own, &requests, injected)

@@ -3,13 +3,17 @@
 //! Users store names, and a hash of the details of scripts and transactions, in their known failures. Both must stay.
 
 pub(crate) use super::request::DataAccess;
-use super::request::{RequestSubject, TypedRequest};
+use super::request::{RequestSubject, TypedRequest, is_among};
 use seedfast_campaign::{mask_data, template};
 
 /// Maximum number of characters of a key, a table or a path.
 const LONGEST_SUBJECT: usize = 60;
 /// Minimum number of characters of a generated name.
 const SHORTEST_ID: usize = 8;
+
+/// The commands of Redis that concern only channels.
+const OF_CHANNELS: &str =
+    "PSUBSCRIBE PUBLISH PUBSUB PUNSUBSCRIBE SPUBLISH SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE UNSUBSCRIBE";
 
 /// A request without its values.
 #[derive(Clone, Debug, Default)]
@@ -39,6 +43,11 @@ fn is_generated(name: &str) -> bool {
 }
 
 impl RequestShape {
+    /// Whether it may read or write what its server stores.
+    pub(crate) fn uses_stored_data(&self) -> bool {
+        self.access != DataAccess::Routine && !is_among(&self.verb, OF_CHANNELS)
+    }
+
     pub(crate) fn of(request: &TypedRequest) -> Self {
         let mut shape = RequestShape {
             name: mask_data(&request.verb).to_ascii_uppercase(),

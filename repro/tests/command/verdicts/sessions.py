@@ -5,6 +5,7 @@ import functools
 import select
 import socket
 import threading
+import time
 from collections.abc import Callable
 
 lock = threading.Lock()
@@ -21,6 +22,15 @@ def insist(verb: str) -> int:
     if not replies:
         raise ConnectionError
     return int(replies[-1:])
+
+
+def persist(verb: str) -> int:
+    """Sends a request again on a new connection after each error."""
+    while True:
+        try:
+            return insist(verb)
+        except OSError:
+            time.sleep(0.05)
 
 
 @functools.cache
@@ -57,10 +67,11 @@ def serve() -> None:
             with listener.accept()[0] as peer, contextlib.suppress(OSError):
                 for line in peer.makefile("rb"):
                     verb = line.split()[0]
-                    has_script |= verb == b"LOAD"
+                    has_script |= verb in (b"LOAD", b"SUBSCRIBE")
                     if verb == b"INCR":
                         count += journal.write(b"+")
-                    peer.sendall(b"%d" % {b"INCR": count % 10, b"RUN": has_script}.get(verb, 1))
+                    replies = {b"INCR": count % 10, b"RUN": has_script, b"PUBSUB": has_script}
+                    peer.sendall(b"%d" % replies.get(verb, 1))
 
 
 if __name__ == "__main__":
