@@ -31,7 +31,13 @@ fn a_history_that_was_not_checked_is_no_pass() {
     check(&example("json").replace("\"ok\"", "ok")).notes("history: line 3: ");
     check(&example("json").replace("\"ok\"", "\"info\"")).prints("UNCHECKED");
     let counter = scratch.put("counter", "0 :invoke :add 1\n0 :ok :add 1");
-    seedfast(&["check", &counter, "-m", "counter"]).exits(0).prints("1 warning");
+    seedfast(&["check", &counter, "-m", "counter"])
+        .exits(1)
+        .prints("DOUBTFUL")
+        .prints("if intended  --allow-warning unchecked");
+    seedfast(&["check", &counter, "-m", "counter", "--allow-warning", "unchecked"]).exits(0).prints("HELD");
+    seedfast(&["check", &counter, "-m", "counter", "--allow-warning", "unsorted"]).exits(1);
+    seedfast(&["check", &counter, "--allow-warning", "all"]).exits(2).notes("no-invocations");
     seedfast(&["check", &counter, "-m", "counter", "--strict"]).exits(2);
 }
 
@@ -135,6 +141,32 @@ fn the_concatenated_logs_of_two_clients_get_a_warning() {
     let read = "{:type :invoke :f :read :time 1} {:type :ok :f :read :time 2}";
     seedfast(&["check", &scratch.put("unsorted", format!("{write}{read}"))]).exits(1).prints("sort them");
     seedfast(&["check", &scratch.put("sorted", format!("{read}{write}")), "--strict"]).exits(0);
+
+    // In the order of the file the read is legal, and in that of the times it is stale.
+    let late = "{:type :invoke :f :read :time 5} {:type :ok :f :read :time 6}";
+    let fresh = "{:type :invoke :f :read :time 7} {:type :ok :f :read :value 1 :time 8}";
+    let path = scratch.put("hidden", format!("{late}{write}{fresh}"));
+    let report = seedfast(&["check", &path, "--json"]).exits(1).json();
+    assert_eq!(report["verdict"], "doubtful");
+    assert_eq!(report["allow_flags"], json!(["--allow-warning unsorted"]));
+}
+
+#[test]
+fn only_a_model_with_real_time_needs_invocations() {
+    let scratch = Scratch::new("check-completions");
+    let path = scratch.put("history", "0 :ok :txn [[:append :k 1]]\n1 :ok :txn [[:r :k [1]]]");
+    seedfast(&["check", &path, "-m", "serializable"]).exits(0);
+    seedfast(&["check", &path, "-m", "strict-serializable"])
+        .exits(1)
+        .prints("--allow-warning no-invocations");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn an_endless_history_is_refused_before_the_memory_runs_out() {
+    let script = "yes '0 :invoke :write 1\n0 :ok :write 1' | (ulimit -v 1000000; exec \"$0\" check -)";
+    let ran = std::process::Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_seedfast")]).output();
+    crate::binary::ended(ran).exits(2).notes("a fifth of the usable memory");
 }
 
 #[test]

@@ -50,6 +50,7 @@ pub use testing::{Check, check};
 
 pub use base::encoding::{InvalidText, decode, decode_allowing_latin_1, decode_leniently};
 pub use base::exact_time::{TimeUnit, exact_down_to};
+pub use base::memory::machine_memory;
 pub use base::old_program::{OLD_PROGRAM_FAILED, UPGRADE_FROM, with_old_program};
 pub use base::secrets::{
     is_secret_field, is_secret_header, is_secret_name, looks_generated, mask, mask_data,

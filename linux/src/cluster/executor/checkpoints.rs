@@ -31,6 +31,7 @@ use crate::platform::leave_nodes;
 use crate::platform::sys_status::{OrExhausted, job_status};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_campaign::execute::refusing_on_panic;
+use seedfast_campaign::machine_memory;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{
     Nanos, PlanKey, ProgramFault, RequestDeviation, RunRequest, World, begin_booted, run_before,
@@ -49,19 +50,6 @@ pub(super) struct CheckpointSettings {
     /// Whether a checkpoint is taken even if it does not pay, so that tests need not depend on real time.
     is_forced: bool,
     is_logged: bool,
-}
-
-/// Returns the bytes that the machine or its container has.
-fn machine_memory() -> Option<usize> {
-    let first_number = |path| {
-        std::fs::read_to_string(path).ok()?.split_whitespace().find_map(|word| word.parse::<usize>().ok())
-    };
-    let limits = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    limits
-        .into_iter()
-        .filter_map(first_number)
-        .chain(first_number("/proc/meminfo").map(|total| total << 10))
-        .min()
 }
 
 impl CheckpointSettings {

@@ -9,6 +9,7 @@ pub mod identity;
 pub(crate) mod interrupt;
 pub mod layout;
 pub(crate) mod markup;
+pub(crate) mod memory;
 pub mod names;
 pub(crate) mod old_program;
 pub mod panics;

@@ -185,6 +185,14 @@ impl ConsistencyModel {
         matches!(self, Self::Causal | Self::CausalConvergence)
     }
 
+    /// Whether its verdict can depend on the order in which the entries of different processes stand.
+    #[doc(hidden)]
+    pub fn needs_real_time(self) -> bool {
+        !(self.is_causal()
+            || matches!(self, Self::UniqueIds | Self::Echo)
+            || super::transactions::ignores_order(self))
+    }
+
     /// Returns the functions that its operations may have. For a set, the first one inserts.
     pub(super) fn functions(self) -> &'static [&'static str] {
         match self {

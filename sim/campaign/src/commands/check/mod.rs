@@ -1,11 +1,14 @@
 //! The `check` command: judges a history that was recorded anywhere.
 
 mod elle;
+mod memory_limit;
 
 use crate::base::files;
 use crate::base::text::{Console, Paint, abbreviated, count, grouped};
 use crate::base::user_error::UserError;
+use clap::ValueEnum;
 use elle::{HistoryRequirement, IgnoredElleArgs};
+use memory_limit::MemoryLimitedReader;
 use seedfast_harness::checkers::{
     Analysis, CheckSettings, ClientHistory, ConsistencyModel, Datum, EntrySource, HistoryFile, HistoryKind,
     check_with,
@@ -14,7 +17,7 @@ use seedfast_harness::{history_value, read_history};
 use seedfast_sim::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use std::fs::File;
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 /// The options of `check`.
@@ -45,7 +48,10 @@ pub(crate) struct CheckArgs {
     /// What each register holds before its first write [default: null]
     #[arg(long, value_name = "JSON", allow_negative_numbers = true, value_parser = history_value)]
     initial_value: Option<Datum>,
-    /// Exit with 2 if there is a warning
+    /// Accept the warnings of these kinds, separated by commas
+    #[arg(long, value_name = "KINDS", value_delimiter = ',')]
+    allow_warning: Vec<HistoryWarning>,
+    /// Exit with 2 instead of 1 if there is a warning
     #[arg(long)]
     strict: bool,
     /// Print one JSON object
@@ -58,19 +64,36 @@ pub(crate) struct CheckArgs {
     _ignored: IgnoredElleArgs,
 }
 
+/// A kind of reason to distrust a history that has no anomaly.
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum HistoryWarning {
+    Unchecked,
+    IgnoredFlags,
+    NoInvocations,
+    Unsorted,
+}
+
+impl HistoryWarning {
+    fn allowing_flag(self) -> String {
+        let kind = self.to_possible_value().expect("no variant is skipped");
+        format!("--allow-warning {}", kind.get_name())
+    }
+}
+
 fn model_names() -> String {
     Vec::from_iter(ConsistencyModel::ALL.iter().map(|model| model.name())).join(", ")
 }
 
 fn read(path: &Path, model: Option<ConsistencyModel>) -> Result<HistoryFile, String> {
-    if path == "-" {
-        return read_history(&mut io::stdin().lock(), model).map_err(|error| error.what);
-    }
-    if path.is_dir() {
+    let source: Box<dyn Read> = if path == "-" {
+        Box::new(io::stdin().lock())
+    } else if path.is_dir() {
         return Err("it is a directory: name the history in it, such as history.edn".into());
-    }
-    let file = File::open(path).map_err(|error| files::plain(&error))?;
-    read_history(&mut BufReader::new(file), model).map_err(|error| error.what)
+    } else {
+        Box::new(File::open(path).map_err(|error| files::plain(&error))?)
+    };
+    let mut source = BufReader::with_capacity(1 << 16, MemoryLimitedReader::new(source));
+    read_history(&mut source, model).map_err(|error| error.what)
 }
 
 fn usual_model(history: &ClientHistory) -> Result<ConsistencyModel, String> {
@@ -142,7 +165,8 @@ impl CheckArgs {
                 ));
             }
         }
-        Ok(CheckReport { name: name.into(), file, requirements, analysis, is_strict: self.strict })
+        let allowed = self.allow_warning.clone();
+        Ok(CheckReport { name: name.into(), file, requirements, analysis, allowed, is_strict: self.strict })
     }
 
     fn analyse(&self, history: &ClientHistory, model: ConsistencyModel) -> Result<Analysis, String> {
@@ -159,7 +183,7 @@ impl CheckArgs {
     }
 }
 
-/// Checks the histories and returns the exit code, in which a broken history outranks an unchecked one.
+/// Checks the histories and returns the exit code, in which a broken or doubtful history outranks an unchecked one.
 pub(crate) fn check(options: &CheckArgs, console: &mut Console<'_>) -> Result<u8, UserError> {
     let mut codes = Vec::new();
     let mut explanations = BTreeMap::<&str, String>::new();
@@ -205,6 +229,7 @@ struct CheckReport {
     file: HistoryFile,
     requirements: Vec<HistoryRequirement>,
     analysis: Analysis,
+    allowed: Vec<HistoryWarning>,
     is_strict: bool,
 }
 
@@ -215,14 +240,13 @@ impl CheckReport {
             _ if !self.analysis.anomalies.is_empty() => ("broken", 1, None),
             (Some(why), _) => ("undecided", 1, Some(why)),
             (None, Some(why)) if !self.only_warns_if_unchecked() => ("unchecked", 2, Some(why)),
-            _ if self.is_strict && !self.warnings().is_empty() => {
-                ("unchecked", 2, Some("--strict allows no warning"))
-            }
-            _ => ("held", 0, None),
+            _ if self.warnings().is_empty() => ("held", 0, None),
+            _ if self.is_strict => ("unchecked", 2, Some("--strict allows no warning")),
+            _ => ("doubtful", 1, Some("no forbidden anomaly, but a warning")),
         }
     }
 
-    /// A counter without reads and a bank without transfers are valid for elle-cli, whose verdicts this command shares.
+    /// A counter without reads and a bank without transfers are valid for elle-cli, so a user may accept them.
     fn only_warns_if_unchecked(&self) -> bool {
         match self.analysis.model {
             ConsistencyModel::Counter => self.analysis.count("ok") > 0,
@@ -239,18 +263,23 @@ impl CheckReport {
         self.analysis.anomalies.iter().any(|anomaly| anomaly.name == name)
     }
 
-    fn warnings(&self) -> Vec<&str> {
-        let mut warnings =
-            Vec::from_iter(self.analysis.unchecked.as_deref().filter(|_| self.only_warns_if_unchecked()));
-        warnings.extend(self.requirements.iter().filter_map(|required| required.warning.as_deref()));
-        if self.file.lacks_invocations {
-            warnings.push("the history has no invocations, so real time was not checked: record them");
+    /// Returns the warnings that are not accepted, each with its sentence.
+    fn warnings(&self) -> Vec<(HistoryWarning, &str)> {
+        let unchecked = self.analysis.unchecked.as_deref().filter(|_| self.only_warns_if_unchecked());
+        let mut warnings = Vec::from_iter(unchecked.map(|why| (HistoryWarning::Unchecked, why)));
+        let ignored = self.requirements.iter().filter_map(|required| required.warning.as_deref());
+        warnings.extend(ignored.map(|why| (HistoryWarning::IgnoredFlags, why)));
+        let needs_time = self.requirements.iter().any(|required| required.model.needs_real_time());
+        if needs_time && self.file.lacks_invocations {
+            let why = "the history has no invocations, so real time was not checked: record them";
+            warnings.push((HistoryWarning::NoInvocations, why));
         }
-        if contradicts_its_times(&self.file.history) {
-            warnings.push(
-                "the order of the entries counts as real time, but their `time` contradicts it: sort them",
-            );
+        if needs_time && contradicts_its_times(&self.file.history) {
+            let why =
+                "the order of the entries counts as real time, but their `time` contradicts it: sort them";
+            warnings.push((HistoryWarning::Unsorted, why));
         }
+        warnings.retain(|(kind, _)| !self.allowed.contains(kind));
         warnings
     }
 
@@ -274,8 +303,10 @@ impl CheckReport {
             ("counted", list(&|name| !is_outcome(name) && !self.is_forbidden(name))),
             ("left out", Vec::from_iter(left_out).join(", ")),
         ];
-        let warnings = self.warnings();
-        rows.extend(warnings.iter().map(|warning| ("warning", warning.to_string())));
+        for (kind, why) in self.warnings() {
+            rows.push(("warning", why.to_owned()));
+            rows.extend(self.analysis.anomalies.is_empty().then(|| ("if intended", kind.allowing_flag())));
+        }
         for (label, row) in rows.iter().filter(|(_, row)| !row.is_empty()) {
             text += &format!("  {label:<12} {row}\n");
         }
@@ -285,8 +316,7 @@ impl CheckReport {
         let summary = match reason {
             Some(reason) => reason.into(),
             None if code != 0 => list(&|name| self.is_forbidden(name)),
-            None if warnings.is_empty() => "no forbidden anomaly".into(),
-            None => format!("no forbidden anomaly, {}", count(warnings.len() as u64, "warning")),
+            None => "no forbidden anomaly".into(),
         };
         format!("{text}\n{verdict}  {}, {}: {summary}\n", self.name, self.models())
     }
@@ -302,6 +332,8 @@ impl CheckReport {
             json!({ "name": anomaly.name, "what": anomaly.what, "lines": lines })
         });
         let (verdict, code, reason) = self.verdict();
+        let (flags, warnings): (Vec<_>, Vec<_>) =
+            self.warnings().into_iter().map(|(kind, why)| (kind.allowing_flag(), why)).unzip();
         json!({
             "history": self.name,
             "model": self.models(),
@@ -311,7 +343,8 @@ impl CheckReport {
             "operations": operations.len(),
             "counts": self.analysis.counts,
             "anomalies": Vec::from_iter(anomalies),
-            "warnings": self.warnings(),
+            "warnings": warnings,
+            "allow_flags": flags,
         })
     }
 }

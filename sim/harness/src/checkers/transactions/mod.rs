@@ -60,6 +60,11 @@ struct Isolation {
     order: Basis,
 }
 
+/// Whether the verdict of a model of transactions depends on their data alone, and not on their order.
+pub(super) fn ignores_order(model: ConsistencyModel) -> bool {
+    model == ConsistencyModel::LongFork || Isolation::of(model).order == Basis::Data
+}
+
 impl Isolation {
     fn of(model: ConsistencyModel) -> Isolation {
         use ConsistencyModel as Model;
