@@ -122,6 +122,8 @@ pub(super) struct SlowSettings {
     controls: BTreeMap<ControlChanges, ControlOutcome>,
     /// The settings because of which a failure was excused.
     responsible: BTreeSet<&'static str>,
+    /// The judges of those failures.
+    excused: BTreeSet<String>,
 }
 
 impl SlowSettings {
@@ -141,6 +143,7 @@ impl SlowSettings {
             outlying,
             controls: BTreeMap::new(),
             responsible: BTreeSet::new(),
+            excused: BTreeSet::new(),
         }
     }
 
@@ -161,6 +164,7 @@ impl SlowSettings {
             return false;
         }
         self.responsible.extend(settings);
+        self.excused.insert(judge.clone());
         true
     }
 
@@ -242,6 +246,7 @@ impl SlowSettings {
     }
 
     pub(super) fn evidence(&self, evidence: &mut Evidence) {
+        self.excused.iter().for_each(|judge| evidence.excuse(judge));
         for name in &self.responsible {
             let value = self.outlying[name].deployed;
             let text = format!(

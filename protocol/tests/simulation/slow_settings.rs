@@ -113,6 +113,20 @@ fn a_late_write_is_not_lost_and_the_report_names_its_setting() {
 }
 
 #[test]
+fn an_excused_run_is_no_evidence_of_a_fix() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    let set = |interval, capacity| with_set_clients(slow_set(interval, capacity, Some(TICK_MILLIS)));
+    command(set(150, 3), "run --jobs 1 --no-shrink --seeds 0..16 --out", out, 1);
+    let mut files = std::fs::read_dir(out).unwrap().map(|entry| entry.unwrap().path());
+    let bundle = files.find(|path| path.extension().is_some_and(|ending| ending == "repro")).unwrap();
+    let line = format!("fixed {} --jobs 1 --variations 4 --rate 1/2 --out", bundle.display());
+    let text = command(set(60_000, 1_000), &line, out, 2);
+    assert!(text.contains("had an excused failure") && text.contains("now excused"), "{text}");
+    command(set(150, 1_000), &line, out, 0);
+}
+
+#[test]
 fn an_interval_that_no_control_run_can_await_is_excused() {
     let protocol = with_set_clients(slow_set(DAY_MILLIS, 1_000, Some(10))).full_stack_percent(0);
     let seed = seeds_with(&protocol, PlanKey::DeployedSettings).next().unwrap();
