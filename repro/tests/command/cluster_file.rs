@@ -220,17 +220,41 @@ fn gdb_shows_the_stack_of_an_executable() {
 }
 
 #[test]
-fn fixed_explains_the_warning_that_keeps_a_strict_test_undecided() {
-    const FILE: &str =
-        "strict = true\nfaults = []\nclient.a.command = 'echo bad'\njudges.quiet.never = 'bad'";
+fn fixed_is_undecided_if_the_judge_has_nothing_left_to_examine() {
     let scratch = Scratch::new("file-fixed-warning");
-    scratch.put("c.toml", FILE);
+    for (judge, edits) in [
+        ("never = 'bad 1'", [("true", 2, "a: no-output"), ("echo good", 0, "FIXED")]),
+        ("unique = 'bad '", [("echo poor 1; echo poor 1", 2, "a: no-match"), ("echo bad 1", 0, "FIXED")]),
+    ] {
+        let put = |command: &str| {
+            scratch.put("c.toml", format!("faults = []\nclient.c.command = '{command}'\njudges.a.{judge}"))
+        };
+        put("echo bad 1; echo bad 1");
+        in_directory(&scratch, "run c.toml --seeds 0..1 --no-shrink --out o").exits(1);
+        for (command, code, phrase) in edits {
+            put(command);
+            in_directory(&scratch, "fixed o/c-0.repro --jobs 1 --variations 0 --rate 9/10")
+                .exits(code)
+                .prints(phrase);
+        }
+    }
+}
+
+#[test]
+fn fixed_runs_further_seeds_to_refute_a_warning() {
+    let scratch = Scratch::new("file-fixed-refuted");
+    let put = |command: &str| {
+        let file = format!(
+            "faults = []\nnumbers.N = [1, 30]\nclient.c.command = '{command}'\njudges.a.unique = 'leads '"
+        );
+        scratch.put("c.toml", file)
+    };
+    put("echo leads 1; echo leads 1");
     in_directory(&scratch, "run c.toml --seeds 0..1 --no-shrink --out o").exits(1);
-    scratch.put("c.toml", FILE.replace("echo bad", "true"));
-    in_directory(&scratch, "fixed o/c-0.repro --jobs 1 --variations 0 --rate 9/10")
-        .exits(2)
-        .prints("WARNING")
-        .prints("`allow_warnings`");
+    put("[ $N != 17 ] || echo leads 1");
+    let fixed = "fixed o/c-0.repro --jobs 1 --variations 0 --rate 99/100 --for 10m --json";
+    let report = in_directory(&scratch, fixed).exits(0).json();
+    assert!(report["fresh"]["held"].as_u64() > report["seeds_needed"].as_u64(), "{report}");
 }
 
 #[test]

@@ -140,20 +140,18 @@ fn a_cluster_that_does_not_test_what_it_says_has_a_warning() {
 }
 
 #[test]
-fn evidence_adds_up_over_shards_and_strict_makes_its_warnings_fail() {
+fn evidence_adds_up_over_shards_and_its_warnings_fail() {
     let scratch = Scratch::new("evidence-sums");
     let text = "faults = []\nnumbers.N = [1, 999]\nclient.c.command = '[ -e seen ] || { : >seen; echo lost $N; exit 3; }'";
     scratch.put("c.toml", text);
     let run = |flags: &str| in_directory(&scratch, &format!("{RUN} --seeds 1..5 {flags}"));
-    run("--junit j.xml")
-        .exits(0)
+    run("--junit j.xml --html r.html")
+        .exits(1)
         .prints("4 failed exits")
-        .prints("HELD  4 seeds, no invariant broken; 1 warning: client c");
-    assert!(read_text(scratch.file("j.xml")).contains("<property name=\"warning\""));
-    run("--strict --junit j.xml").exits(1).prints("DOUBTFUL  4 seeds");
+        .prints("DOUBTFUL  4 seeds, no invariant broken; 1 warning: client c");
     assert!(read_text(scratch.file("j.xml")).contains("<failure message=\"client c"));
+    assert!(read_text(scratch.file("r.html")).contains("<span class=\"doubtful\">DOUBTFUL"));
 
-    scratch.put("c.toml", format!("strict = true\n{text}"));
     let whole = in_directory(&scratch, "run c.toml --seeds 1..5 --jobs 2 --json --out whole --rerun 0")
         .exits(1)
         .json();
@@ -164,6 +162,53 @@ fn evidence_adds_up_over_shards_and_strict_makes_its_warnings_fail() {
         assert_eq!((&again["evidence"], &again["warnings"]), (&whole["evidence"], &whole["warnings"]));
     }
     assert_eq!(whole["warnings"][0]["seed"], 1);
+}
+
+#[test]
+fn the_printed_line_accepts_its_warning_and_no_other() {
+    let scratch = Scratch::new("evidence-accepted");
+    let text = r#"faults = []
+        client.c.command = 'absent; echo done'
+        judges.'one "token": \ each'.unique = 'holds '"#;
+    let mut line = String::new();
+    for remaining in [2, 1] {
+        scratch.put("c.toml", format!("{line}\n{text}"));
+        let ran = in_directory(&scratch, &format!("{RUN} --seeds 0..1")).exits(1);
+        let lines: Vec<_> = ran.out.lines().filter_map(|line| line.strip_prefix("  if intended  ")).collect();
+        assert_eq!(lines.len(), remaining, "{}", ran.out);
+        line = lines[0].to_owned();
+    }
+    scratch.put("c.toml", format!("{line}\n{text}"));
+    in_directory(&scratch, &format!("{RUN} --seeds 0..1 --strict")).exits(0).prints("HELD");
+}
+
+#[test]
+fn a_warning_that_few_seeds_can_have_by_chance_waits_for_strict_or_merge() {
+    let scratch = Scratch::new("evidence-chance");
+    let run = |flags: &str| in_directory(&scratch, &format!("{RUN} --seeds 0..2 {flags}"));
+    let servers = "faults = []\nnumbers.N = [1, 2]\nserver.s.command = 'echo up; exec sleep 99'";
+    scratch.put("c.toml", format!("{servers}\nroles.leader = 'elected'"));
+    run("--junit j.xml").exits(0).prints("no-holder");
+    assert!(!read_text(scratch.file("j.xml")).contains("<failure"));
+    run("--strict").exits(1);
+    run("--shard 1/2 --out roles/1").exits(0);
+    in_directory(&scratch, "merge roles --partial").exits(0);
+    run("--shard 2/2 --out roles/2").exits(0);
+    in_directory(&scratch, "merge roles").exits(1).prints("DOUBTFUL").prints("role leader: no-holder");
+
+    scratch.put("c.toml", format!("{servers}\njudges.j.unique = 'elected '"));
+    run("--json").exits(1);
+    run("--shard 1/2 --out judges/1").exits(0).prints("no-match");
+    in_directory(&scratch, "merge judges").exits(2).prints("INCOMPLETE");
+    in_directory(&scratch, "merge judges --partial").exits(1).prints("DOUBTFUL");
+}
+
+#[test]
+fn a_campaign_without_a_seed_is_doubtful() {
+    let scratch = Scratch::new("evidence-no-seeds");
+    in_directory(&scratch, "run toy --for 1ns --out o --junit j.xml").exits(1).prints("DOUBTFUL  0 seeds");
+    assert!(read_text(scratch.file("j.xml")).contains("<failure message=\"campaign: no new seed ran"));
+    assert_eq!(in_directory(&scratch, "merge o --json").exits(1).json()["warnings"][0]["kind"], "no-seeds");
 }
 
 #[test]

@@ -116,19 +116,21 @@ fn pasted_lines_make_failures_known_and_change_no_trace() {
     let lines = labelled(&run("--keep-going"), "if known").join("\n");
     let known = format!("{cluster}\n[known]\n{lines}\ngone = ['{{fix}}']");
     scratch.put("c.toml", &known);
+    let doubtful = run("--json").exits(1).json();
+    assert_eq!(
+        (&doubtful["new_failures"], &doubtful["warnings"][0]["kind"]),
+        (&json!(0), &json!("mostly-known"))
+    );
+    scratch.put("c.toml", format!("{}\n{known}", text(&doubtful["warnings"][0]["allow_line"])));
     let after = run("--json --out all --junit j.xml").exits(0).json();
     for field in ["seeds", "failures", "trace_hash_sum"] {
         assert_eq!(after[field], before[field], "{field}");
     }
-    assert_eq!((&after["new_failures"], &after["warnings"][0]["kind"]), (&json!(0), &json!("mostly-known")));
     assert!(!read_text(scratch.file("j.xml")).contains("<failure"));
     let merged = in_directory(&scratch, "merge all").exits(0);
     merged.prints("HELD  20 seeds, no new failure");
     assert_eq!(labelled(&merged, "known ").len(), 2);
     assert_eq!(labelled(&merged, "not seen"), ["0 seeds  {fix}  (gone)"]);
-    run("--strict").exits(1).prints("DOUBTFUL");
-    scratch.put("c.toml", format!("allow_warnings = 'mostly-known'\n{known}"));
-    run("--strict").exits(0);
 
     scratch.put("c.toml", CLUSTER.replace("[0, 4]", "[2, 2]") + "known.later = 'test_ping'");
     let mixed = run("--json").exits(1).json();
@@ -243,9 +245,9 @@ fn fresh_seeds_differ_each_time_but_not_between_shards_or_after_a_resume() {
     let first = base("--out o", "");
     assert!(base("-j 1", "") != first || base("-j 1", "") != first);
     run("2 --out o --resume", "")
-        .exits(0)
+        .exits(1)
         .prints(&format!("seeds from {first} (the saved base)"))
-        .notes("no new seed ran");
+        .prints("no new seed ran");
     assert_eq!(base("--shard 1/2", "monday"), base("--shard 2/2", "monday"));
     assert_ne!(base("--shard 1/2", "monday"), base("--shard 1/2", "tuesday"));
     run("2 --shard 1/2", "").exits(2).notes("SEEDFAST_RUN_ID");
@@ -350,7 +352,11 @@ fn a_regression_follows_its_cluster_and_holds_only_with_its_parameters() {
     let found = run("run c.toml --seeds 0..1 --set mode=b --json").exits(1).json();
     assert_eq!([&found["failures"], &found["new_failures"]], [0, 1]);
     scratch.put("c.toml", cluster.replace("test.t", "test.u"));
-    run("run c.toml --seeds 0..1 --set mode=c --strict").exits(1).prints("stale-regression");
+    let warning = &run("run c.toml --seeds 0..1 --set mode=c --json").exits(1).json()["warnings"][0];
+    assert_eq!(warning["kind"], "stale-regression");
+    scratch
+        .put("c.toml", format!("{}\n{}", text(&warning["allow_line"]), cluster.replace("test.t", "test.u")));
+    run("run c.toml --seeds 0..1 --set mode=c").exits(0).prints("1 stale");
 }
 
 #[test]

@@ -96,16 +96,17 @@ fn no_verdict_depends_on_messages_log_lines_or_names() {
 }
 
 #[test]
-fn an_item_is_in_every_report_and_fails_only_strictly_until_it_is_known() {
+fn an_item_is_in_every_report_and_fails_until_it_is_known() {
     let scratch = plain("verdicts-items", UNITTEST);
     let explore = |flags: &str| in_directory(&scratch, &format!("{EXPLORE} --test take {flags}"));
     explore("--html r.html")
-        .exits(0)
+        .exits(1)
+        .prints("DOUBTFUL")
         .prints("TO REVIEW")
         .prints("4 items to review; tried 4 of 4 faults in 1 of 1 test")
         .prints("nothing-decided");
     assert!(read_text(scratch.file("r.html")).contains("TO REVIEW"));
-    let found = explore("--test wrap --strict --json --junit j.xml").exits(1).json();
+    let found = explore("--test wrap --json --junit j.xml").exits(1).json();
     assert!(read_text(scratch.file("j.xml")).contains("type=\"review\""));
     make_known(&scratch, &found["review"]);
     let ran = explore("--test wrap --strict").exits(0);
