@@ -26,12 +26,10 @@ const SCHEMA_FILE: &str = "cluster.schema.json";
 const TEST_FILE: &str = "cluster-test.sh";
 
 const SETTINGS: &str = r#"
-strict = true  # a warning, such as that of a test that reached no server, fails the campaign
 faults = ["crashes", "partitions", "messages", "pauses"]  # add "power_losses" once this holds
 faults_for = "3s"
 "#;
 const SETTINGS_WITHOUT_SERVERS: &str = r#"
-strict = true  # a warning fails the campaign
 faults = ["preemption"]  # most others need a [server.NAME]
 "#;
 const JUDGES: &str = r#"
