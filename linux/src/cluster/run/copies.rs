@@ -72,7 +72,7 @@ fn create_directories(path: &Path) -> io::Result<()> {
 
 fn copy_regular(kernel: &mut Kernel, file: &ExportedFile, path: &Path) -> io::Result<u64> {
     let copy =
-        File::options().write(true).create_new(true).mode(file.permissions & 0o777 | 0o400).open(path)?;
+        File::options().write(true).create_new(true).mode(file.permissions & 0o700 | 0o400).open(path)?;
     kernel.export_contents(file, &copy)?;
     copy.set_modified(file.modified)?;
     Ok(copy.metadata()?.len())

@@ -189,12 +189,12 @@ fn walk<P: Process>(
 pub(super) fn redact(from: &Path, to: &Path, secret: &Secret, reporter: &Reporter) -> Result<(), UserError> {
     let (learned, answers) = learn(from, secret, reporter)?;
     let name = to.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let temporary = to.with_file_name(format!(".{name}.{}.tmp", std::process::id()));
+    let temporary = to.with_file_name(format!(".{name}.{}.draft", std::process::id()));
     let result = record(from, &temporary, learned, &answers, reporter)
-        .and_then(|()| std::fs::rename(&temporary, to).map_err(|error| cannot_write(to, &error)));
-    result.inspect_err(|_| {
-        let _ = std::fs::remove_file(&temporary);
-    })
+        .and_then(|()| File::open(&temporary).map_err(|error| cannot_write(to, &error)))
+        .and_then(|redacted| seedfast_campaign::files::write_from(to, redacted));
+    let _ = std::fs::remove_file(&temporary);
+    result
 }
 
 fn cannot_write(path: &Path, error: &io::Error) -> UserError {

@@ -1,44 +1,122 @@
-//! Writes files atomically.
+//! Writes files atomically, without replacing a link or widening a mode.
 
 use crate::base::encoding::decode;
 use crate::base::user_error::UserError;
-use std::fs;
-use std::io::{self, Write};
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+#[cfg(unix)]
+mod unix;
+#[cfg(unix)]
+use unix as system;
+
+/// What remains of modes, hard links and streams on other systems.
+#[cfg(not(unix))]
+mod system {
+    use std::fs::{File, Metadata};
+    use std::io;
+    use std::path::Path;
+
+    pub(super) fn mode_of(_: &Metadata) -> u32 {
+        super::ANY_MODE
+    }
+
+    pub(super) fn has_other_names(_: &Metadata) -> bool {
+        false
+    }
+
+    pub(super) fn own_stream(_: &Path) -> Option<File> {
+        None
+    }
+
+    pub(super) fn open(path: &Path, _: u32) -> io::Result<File> {
+        File::create(path)
+    }
+
+    pub(super) fn create_like(path: &Path, _: Option<&Metadata>, _: u32) -> io::Result<File> {
+        File::create_new(path)
+    }
+}
+
+const ANY_MODE: u32 = 0o777;
+const OWNER_ONLY: u32 = 0o600;
+
 /// Writes a file so that it is never left half-written, even if the disk is full or another process reads it: the bytes
-/// go into a temporary file in the same directory, which is synced and then renamed. A path that is not a regular file
-/// (a pipe, `/dev/stdout`) is written directly.
+/// go into a temporary file in the same directory, which is synced and then renamed. The file keeps its mode. A link, a
+/// pipe or a device is written in place.
 ///
 /// # Errors
 /// If the file cannot be written; the error contains the reason.
 pub fn write(path: &Path, bytes: &[u8]) -> Result<(), UserError> {
-    let written = match fs::metadata(path) {
-        Ok(found) if found.is_dir() => Err(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory")),
-        Ok(found) if !found.is_file() => {
-            fs::OpenOptions::new().write(true).open(path).and_then(|mut file| file.write_all(bytes))
+    write_from(path, bytes)
+}
+
+/// Like [`write()`], for contents that may not fit into memory.
+///
+/// # Errors
+/// If the contents cannot be read, or the file cannot be written.
+pub fn write_from(path: &Path, mut contents: impl Read) -> Result<(), UserError> {
+    write_within_mode(path, &mut contents, ANY_MODE)
+}
+
+/// Like [`write()`], for contents that cannot be masked. Only the owner may read the file.
+///
+/// # Errors
+/// If the file cannot be written, or its mode cannot be narrowed.
+pub fn write_private(path: &Path, mut bytes: &[u8]) -> Result<(), UserError> {
+    write_within_mode(path, &mut bytes, OWNER_ONLY)
+}
+
+/// Like [`write()`], for what stems from the file `original`, whose mode it must not exceed.
+pub(crate) fn write_derived(path: &Path, mut bytes: &[u8], original: &Path) -> Result<(), UserError> {
+    let widest = original.metadata().map_or(OWNER_ONLY, |found| system::mode_of(&found));
+    write_within_mode(path, &mut bytes, widest)
+}
+
+/// Whether a second write to a path would follow the first instead of replacing it.
+pub(crate) fn is_stream(path: &Path) -> bool {
+    path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir())
+        || (path.is_symlink() && system::own_stream(path).is_some())
+}
+
+fn write_within_mode(path: &Path, contents: &mut dyn Read, widest: u32) -> Result<(), UserError> {
+    let written = match path.symlink_metadata() {
+        _ if path.is_dir() => Err(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory")),
+        Ok(found) if !found.is_file() || system::has_other_names(&found) => {
+            system::open(path, widest).and_then(|mut file| io::copy(contents, &mut file)).map(drop)
         }
-        _ => write_atomically(path, bytes),
+        found => write_atomically(path, contents, found.ok().as_ref(), widest),
     };
     written.map_err(|error| {
-        let remedy =
-            if error.kind() == io::ErrorKind::NotFound { "create its directory" } else { "free some space" };
+        let remedy = match error.kind() {
+            io::ErrorKind::NotFound => "create its directory",
+            io::ErrorKind::PermissionDenied => "check its owner and mode",
+            _ => "free some space",
+        };
         UserError::new(format!(
-            "cannot write {}: {}; {remedy} or give another path (no incomplete file was left)",
+            "cannot write {}: {}; {remedy} or give another path",
             path.display(),
             plain(&error)
         ))
     })
 }
 
-fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn write_atomically(
+    path: &Path,
+    contents: &mut dyn Read,
+    former: Option<&fs::Metadata>,
+    widest: u32,
+) -> io::Result<()> {
     let name = path
         .file_name()
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the path has no file name"))?;
     let temporary = path.with_file_name(format!(".{}.{}.tmp", name.to_string_lossy(), std::process::id()));
-    let attempt = || {
-        let mut file = fs::File::create(&temporary)?;
-        file.write_all(bytes)?;
+    // A killed process with the same id may have left one, with another mode.
+    let _ = fs::remove_file(&temporary);
+    let mut attempt = || {
+        let mut file = system::create_like(&temporary, former, widest)?;
+        io::copy(contents, &mut file)?;
         file.sync_all()?;
         fs::rename(&temporary, path)
     };
@@ -55,7 +133,7 @@ pub fn prepare_directory(path: &Path) -> Result<(), UserError> {
     let probe: PathBuf = path.join(format!(".seedfast.{}.tmp", std::process::id()));
     let attempt = || {
         fs::create_dir_all(path)?;
-        let written = fs::File::create(&probe).and_then(|mut file| {
+        let written = File::create(&probe).and_then(|mut file| {
             file.write_all(b"room for a bundle\n")?;
             file.sync_all()
         });
@@ -108,7 +186,7 @@ mod tests {
         prepare_directory(&directory).expect("the temporary directory can be written");
         let path = directory.join("a.repro");
         write(&path, b"first").expect("a writable directory");
-        let reader = fs::File::open(&path).expect("it was just written");
+        let reader = File::open(&path).expect("it was just written");
         write(&path, b"second").expect("a writable directory");
         // A write in place would show this reader the new bytes, or a part of them.
         assert_eq!(io::read_to_string(reader).expect("it is still open"), "first");

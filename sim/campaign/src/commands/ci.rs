@@ -14,8 +14,12 @@ impl CiOptions {
     /// Runs before the campaign. The file then reports the campaign as unfinished, because the file of an earlier
     /// build may still exist.
     pub(crate) fn begin(&self) -> Result<(), UserError> {
-        self.html.as_ref().map_or(Ok(()), |path| files::write(path, page::unfinished().as_bytes()))?;
-        self.junit.as_ref().map_or(Ok(()), |path| files::write(path, junit::unfinished().as_bytes()))
+        for (path, text) in [(&self.html, page::unfinished()), (&self.junit, junit::unfinished())] {
+            if let Some(path) = path.as_ref().filter(|path| !files::is_stream(path)) {
+                files::write(path, text.as_bytes())?;
+            }
+        }
+        Ok(())
     }
 
     /// Runs after the campaign. `missing` describes what merged parts lack.

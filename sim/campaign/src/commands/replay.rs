@@ -181,7 +181,7 @@ pub(crate) fn replay(
         (&options.events, replayed.events.as_bytes()),
     ] {
         if let Some(path) = path {
-            files::write(path, bytes)?;
+            files::write_private(path, bytes)?;
             if bytes.is_empty() {
                 let (name, path) = (scenario.name(), path.display());
                 console.note(&format!("note: scenario `{name}` exports no such data; {path} is empty\n"));

@@ -95,7 +95,7 @@ pub(crate) fn write(case: &ReplayTarget, options: &ReplayArgs) -> Result<String,
     if let Some(until) = options.until_time()? {
         explanation.traffic.retain(|event| u128::from(event.origin.at) <= until.as_nanos());
     }
-    files::write(path, &encode(&explanation.traffic))?;
+    files::write_private(path, &encode(&explanation.traffic))?;
     let hosts =
         explanation.nodes.iter().zip(1..).map(|(node, number)| format!("{} is 10.0.0.{number}", node.name));
     Ok(format!("  traffic      {}: {}\n", path.display(), Vec::from_iter(hosts).join(", ")))

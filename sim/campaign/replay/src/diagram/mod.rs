@@ -127,7 +127,11 @@ fn draw(
     let amount = count(recordings.len() as u64, "recording");
     let span =
         format!("{} from {} to {}", count(events.len() as u64, "event"), seconds(first.at), seconds(last.at));
-    files::write(&request.out, recorded_page(request.name, &amount, &span, nodes, &events).as_bytes())?;
+    // The page has the clients' data, like the recording.
+    files::write_private(
+        &request.out,
+        recorded_page(request.name, &amount, &span, nodes, &events).as_bytes(),
+    )?;
 
     let mut text = format!("RECORDED  {}, {amount}\n\n", request.name);
     for recording in &recordings {
