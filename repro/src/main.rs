@@ -17,7 +17,7 @@ fn main() -> ExitCode {
     #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
     seedfast_campaign::scenario_files::install(
         seedfast_linux::cluster_file::parse,
-        seedfast_linux::cluster_file::ignored_files,
+        seedfast_linux::cluster_file::unshared_files,
     );
     // These are the features of the alias in .cargo/config.toml.
     if cfg!(all(feature = "contracts", not(feature = "executables"))) {

@@ -7,7 +7,6 @@ mod container;
 mod dotenv;
 mod files;
 mod host_names;
-mod ignored;
 mod judges;
 mod keys;
 mod lifecycle;
@@ -19,6 +18,7 @@ mod rules;
 pub(crate) mod script;
 mod secrets;
 mod suites;
+mod unshared;
 mod values;
 mod workloads;
 
@@ -26,7 +26,6 @@ use crate::Cluster;
 use crate::FileSystem;
 use crate::cluster::run::failed_boot::BootRecord;
 use crate::kernel::ProgramRole;
-pub use ignored::ignored_files;
 use keys::keys_of;
 use seedfast_campaign::names::kept;
 use seedfast_campaign::scenario_files::{ScenarioSource, scenario_words};
@@ -38,6 +37,7 @@ use seedfast_sim::{KnownFailures, Scenario};
 use std::io::Write;
 use std::time::Duration;
 use toml::de::DeTable;
+pub use unshared::unshared_files;
 use values::{Mistake, ParseResult, TomlEntry};
 
 /// The names of the families of faults.

@@ -74,6 +74,20 @@ pub(crate) fn write_derived(path: &Path, mut bytes: &[u8], original: &Path) -> R
     write_within_mode(path, &mut bytes, widest)
 }
 
+/// Whether every user may read a file, or enter a directory.
+pub(crate) fn is_open_to_others(found: &fs::Metadata) -> bool {
+    let needed = if found.is_dir() { 0o001 } else { 0o004 };
+    system::mode_of(found) & needed != 0
+}
+
+/// Creates a directory that only its owner may enter.
+pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
+    let mut builder = fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.recursive(true).create(path)
+}
+
 /// Whether a second write to a path would follow the first instead of replacing it.
 pub(crate) fn is_stream(path: &Path) -> bool {
     path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir())

@@ -205,7 +205,11 @@ impl Bundle {
     }
 
     pub(crate) fn with_inputs(self, scenario: &dyn Scenario) -> Self {
-        Bundle { inputs: ScenarioInputs::of(scenario).or(self.inputs), ..self }
+        let inputs = ScenarioInputs::of(scenario);
+        if let (Some(source), Some(inputs)) = (scenario_files::read_for(scenario), &inputs) {
+            source.keep_local_copies(inputs, None);
+        }
+        Bundle { inputs: inputs.or(self.inputs), ..self }
     }
 
     /// Adds what a run of programs has read of this machine, and of the files of its scenario.
@@ -216,6 +220,7 @@ impl Bundle {
             if let Some(source) = source {
                 let code = std::mem::take(&mut inputs.code);
                 *inputs = ScenarioInputs { code, ..source.inputs(Some(&reads.sources)) };
+                source.keep_local_copies(inputs, Some(&reads.sources));
             }
             inputs.machine = Some(MachineRecord::of(executor, reads, source.map(|source| &source.private)));
         }
@@ -225,8 +230,8 @@ impl Bundle {
     /// Adds the events from the trace of the run, so that a later build can report the first one that differs.
     pub fn with_events(self, trace: &[u8]) -> Self {
         // Messages and writes can contain, in any encoding, whatever a program has read of a project.
-        let is_of_project = scenario_files::stem(&self.scenario).is_some();
-        let events = if is_of_project { RecordedEvents::redacted(trace) } else { RecordedEvents::of(trace) };
+        let is_private = scenario_files::stem(&self.scenario).is_some() || secrets::exist();
+        let events = if is_private { RecordedEvents::redacted(trace) } else { RecordedEvents::of(trace) };
         Bundle { events, ..self }
     }
 

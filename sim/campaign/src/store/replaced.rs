@@ -3,10 +3,12 @@
 //! Bundles are named after their seeds, and after an edit of the code the same seed may fail in another way. Scripts rely on
 //! those names, so it is the former file that moves.
 
-use crate::base::files;
 use crate::base::user_error::UserError;
+use crate::base::{files, secrets};
+use crate::run::failure_kind;
 use crate::run::known::short_id;
 use crate::store::bundle::Bundle;
+use crate::store::privacy::SECRET_DIGITS;
 use crate::store::rate::FailureRate;
 use std::path::Path;
 
@@ -22,9 +24,34 @@ impl Bundle {
             let directory = path.with_file_name(DIRECTORY);
             files::prepare_directory(&directory)?;
             let stem = path.file_stem().unwrap_or_default().display();
-            files::write(&directory.join(format!("{stem}-{}.repro", short_id(&former))), former.as_bytes())?;
+            let name = format!("{stem}-{}.repro", short_id(&former));
+            let shared = self.without_secrets(&former, &name)?.unwrap_or(former);
+            files::write_derived(&directory.join(name), shared.as_bytes(), path)?;
         }
         files::write(path, text.as_bytes())
+    }
+
+    /// Returns the text of a former bundle without what has become secret since it was written, if it has any of that.
+    fn without_secrets(&self, former: &str, name: &str) -> Result<Option<String>, UserError> {
+        let Ok(original) = Bundle::from_text(former, name) else { return Ok(None) };
+        let mut bundle = original.clone();
+        if let Some(verdict) = &mut bundle.verdict {
+            verdict.what = verdict.what.as_deref().map(secrets::mask);
+            verdict.failure = verdict.failure.as_ref().map(failure_kind::masked);
+        }
+        if let Some(inputs) = &mut bundle.inputs {
+            for (path, text) in std::mem::take(&mut inputs.texts) {
+                let current_hash = self.inputs.as_ref().and_then(|current| current.sources.get(&path));
+                if current_hash.is_some_and(|hash| hash.len() <= SECRET_DIGITS)
+                    || secrets::has_credential(&text)
+                {
+                    inputs.withhold(&path, &text);
+                } else {
+                    inputs.texts.insert(path, text);
+                }
+            }
+        }
+        (bundle != original).then(|| bundle.text_named(name)).transpose()
     }
 
     /// Returns the rate of the bundle at `path`, if that has the same failure.

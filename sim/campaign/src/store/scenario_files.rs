@@ -1,8 +1,8 @@
 //! Scenarios that a file describes. The path of the file, as the user typed it, is the name of the scenario, so every
 //! command that takes or prints a name works for them.
 //!
-//! This crate does not know their format. The program [installs](install) a parser, and the matcher of
-//! `.gitignore`, which a protocol then need not compile.
+//! This crate does not know their format. The program [installs](install) a parser, and the reader of
+//! git's rules, which a protocol then need not compile.
 
 use crate::base::parameters;
 pub use crate::base::parameters::scenario_words;
@@ -19,19 +19,16 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 /// Builds a scenario from its files.
 pub type ScenarioParser = fn(&mut ScenarioSource) -> Result<&'static dyn Scenario, UserError>;
 
-/// Returns those of a project's files that git ignores. All paths are absolute, and have no links to directories.
-pub type IgnoreFilter = fn(project: &Path, files: &[&Path]) -> BTreeSet<PathBuf>;
+/// Returns those of a project's files that git ignores or does not track. All paths are absolute, and have no links to
+/// directories.
+pub type UnsharedFilter = fn(project: &Path, files: &[&Path]) -> BTreeSet<PathBuf>;
 
-/// What the commands and sentences of a report consist of, beside names.
-const OWN_WORDS: &str = "seedfast replay shrink show fixed --verbose seedfast-failures shrunk.repro docker pull compose \
-    server client test volume user";
-
-static INSTALLED: OnceLock<(ScenarioParser, IgnoreFilter)> = OnceLock::new();
+static INSTALLED: OnceLock<(ScenarioParser, UnsharedFilter)> = OnceLock::new();
 static LOADED: Mutex<Vec<(&'static dyn Scenario, &'static ScenarioSource)>> = Mutex::new(Vec::new());
 
 /// Lets the commands of this process take the path of a `.toml` file as a scenario.
-pub fn install(parser: ScenarioParser, ignored: IgnoreFilter) {
-    INSTALLED.get_or_init(|| (parser, ignored));
+pub fn install(parser: ScenarioParser, unshared: UnsharedFilter) {
+    INSTALLED.get_or_init(|| (parser, unshared));
 }
 
 pub(super) fn file_name(name: &str) -> &str {
@@ -46,15 +43,16 @@ pub(crate) fn stem(name: &str) -> Option<&str> {
 
 /// Loads a scenario. The texts that a bundle has `saved` take the place of the files.
 pub(crate) fn load(name: &str, saved: Option<&ScenarioInputs>) -> Result<&'static dyn Scenario, UserError> {
-    let (parse, ignored) = INSTALLED.get().ok_or_else(|| {
+    let (parse, unshared) = INSTALLED.get().ok_or_else(|| {
         UserError::new(format!(
             "this program cannot run {name}: a cluster file needs `seedfast` with its default features, on Linux \
              x86-64 with glibc; on such a system, `cargo run --release --` starts it from a checkout"
         ))
     })?;
     parameters::refuse_redacted(name)?;
-    let mut source = ScenarioSource::new(name, saved, *ignored);
-    OWN_WORDS.split(' ').chain([source.name()]).for_each(secrets::add_name);
+    let mut source = ScenarioSource::new(name, saved, *unshared);
+    secrets::add_own_words();
+    secrets::add_name(source.name());
     for argument in std::env::args_os() {
         let argument = argument.to_string_lossy();
         if !parameters::secrets_of(name).any(|(name, value)| argument.ends_with(&format!("{name}={value}"))) {

@@ -3,8 +3,8 @@
 use crate::base::encoding::decode;
 use crate::base::{files, names, parameters, secrets};
 use crate::store::inputs::{ScenarioInputs, hash, is_same_hash};
-use crate::store::privacy::{PrivateFiles, SECRET_DIGITS};
-use crate::store::scenario_files::{IgnoreFilter, file_name};
+use crate::store::privacy::{LONGEST_SETTINGS, PrivateFiles, SECRET_DIGITS};
+use crate::store::scenario_files::{UnsharedFilter, file_name};
 use seedfast_sim::sorting::SharedSort;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -35,6 +35,8 @@ pub struct ScenarioSource {
     read: ScenarioInputs,
     /// The files that are short enough texts for a bundle.
     short_texts: BTreeSet<String>,
+    /// The hashes of those first texts that repeat a credential.
+    with_credentials: BTreeSet<String>,
     /// The files on whose contents every run depends.
     pub(super) needed: BTreeSet<String>,
     /// The files that are only copied to nodes.
@@ -43,7 +45,7 @@ pub struct ScenarioSource {
 }
 
 impl ScenarioSource {
-    pub(super) fn new(name: &str, saved: Option<&ScenarioInputs>, ignored: IgnoreFilter) -> Self {
+    pub(super) fn new(name: &str, saved: Option<&ScenarioInputs>, unshared: UnsharedFilter) -> Self {
         let (file, _) = parameters::split(name);
         let path = std::path::absolute(file).unwrap_or_else(|_| file.into());
         let former = saved.and_then(|saved| saved.directory.as_deref()).map(Path::new);
@@ -54,11 +56,12 @@ impl ScenarioSource {
         let mut source = ScenarioSource {
             name: names::kept(&parameters::without_secrets(name)),
             parameters: parameters::split(names::kept(name)).1,
-            private: PrivateFiles::new(&directory, ignored),
+            private: PrivateFiles::new(&directory, unshared),
             directory,
             saved: saved.cloned(),
             read,
             short_texts: BTreeSet::new(),
+            with_credentials: BTreeSet::new(),
             needed: BTreeSet::new(),
             copied: BTreeMap::new(),
         };
@@ -215,7 +218,8 @@ impl ScenarioSource {
 
     fn record_private(&mut self, key: String, value: &str) {
         self.private.add_variable(&key);
-        self.record(&key, value.as_bytes());
+        self.private.examine(&key, value.as_bytes());
+        self.read.sources.insert(key.clone(), hash(value.as_bytes()));
         self.needed.insert(key);
     }
 
@@ -242,8 +246,18 @@ impl ScenarioSource {
 
     /// Decides which of the files so far are [private](Self::is_private).
     pub fn find_private_files(&mut self) {
-        self.private.add_ignored();
-        let stored = self.needed.iter().filter(|path| !self.is_private(path));
+        let mut unshared = self.private.take_unshared();
+        // A local copy stays private, whatever has become of its file.
+        let recorded = self.saved.iter().flat_map(|saved| &saved.sources);
+        unshared
+            .extend(recorded.filter(|(_, hash)| hash.len() <= SECRET_DIGITS).map(|(path, _)| path.clone()));
+        for path in unshared {
+            let beginning = self.fetch_beginning(&path, LONGEST_SETTINGS + 1).unwrap_or_default();
+            self.private.add_unshared(&path, &beginning);
+        }
+        let with_credentials = self.read.texts.values().filter(|text| secrets::has_credential(text));
+        self.with_credentials = with_credentials.map(|text| hash(text.as_bytes())).collect();
+        let stored = self.needed.iter().filter(|path| !self.is_withheld(path));
         stored.filter_map(|path| self.read.texts.get(path)).for_each(|text| secrets::disclose(text));
     }
 
@@ -252,37 +266,61 @@ impl ScenarioSource {
         self.read.sources.get(path).is_some_and(|hash| self.private.contains(path, hash))
     }
 
+    /// Whether a file is private or repeats a credential, so that even its hash must not confirm a guess.
+    pub(super) fn is_withheld(&self, path: &str) -> bool {
+        self.is_private(path)
+            || self.read.sources.get(path).is_some_and(|hash| self.with_credentials.contains(hash))
+    }
+
+    /// Returns what a short file contained when it was read, unless that is lost.
+    fn short_contents(&self, path: &str) -> Option<Vec<u8>> {
+        if let Some(text) = self.read.texts.get(path) {
+            return Some(text.clone().into_bytes());
+        }
+        let bytes = self.fetch_beginning(path, TEXT_BYTES as u64).ok()?;
+        (self.read.sources.get(path) == Some(&hash(&bytes))).then_some(bytes)
+    }
+
     /// Returns the text that a file had when it was read, if a bundle may have it.
     fn shared_text(&self, path: &str) -> Option<String> {
-        let again = || {
-            let bytes =
-                self.fetch(path).ok().filter(|bytes| self.read.sources.get(path) == Some(&hash(bytes)))?;
-            String::from_utf8(bytes).ok()
-        };
         if !self.short_texts.contains(path) || self.is_private(path) {
             return None;
         }
-        self.read.texts.get(path).cloned().or_else(again).filter(|text| !secrets::has_credential(text))
+        String::from_utf8(self.short_contents(path)?).ok().filter(|text| !secrets::has_credential(text))
+    }
+
+    /// Returns the files whose contents a bundle should have, the most important first.
+    fn wanted_files<'a>(&'a self, reads: Option<&'a BTreeSet<String>>) -> impl Iterator<Item = &'a str> {
+        let named = self.copied.iter().filter(|(_, copy)| copy.is_named).map(|(path, _)| path);
+        let others = self.needed.iter().chain(reads.into_iter().flatten()).chain(named);
+        std::iter::once(file_name(self.name)).chain(others.map(String::as_str))
+    }
+
+    /// Keeps on this machine the files that a new bundle with these inputs lacks because of their secrets.
+    pub(super) fn keep_local_copies(&self, inputs: &ScenarioInputs, reads: Option<&BTreeSet<String>>) {
+        for path in self.wanted_files(reads).filter(|path| !inputs.texts.contains_key(*path)) {
+            if let Some(contents) = self.short_contents(path)
+                && (self.is_private(path) || str::from_utf8(&contents).is_ok_and(secrets::has_credential))
+            {
+                inputs.keep_local_copy(path, &contents);
+            }
+        }
     }
 
     /// Returns what a bundle records, given the copies that its run has read, if those are known. If they are not,
     /// all count as unread, so that a replay lacks only those that it reads.
     pub(super) fn inputs(&self, reads: Option<&BTreeSet<String>>) -> ScenarioInputs {
         let mut inputs = ScenarioInputs { texts: BTreeMap::new(), ..self.read.clone() };
-        for (_, hash) in inputs.sources.iter_mut().filter(|(path, _)| self.is_private(path)) {
+        for (_, hash) in inputs.sources.iter_mut().filter(|(path, _)| self.is_withheld(path)) {
             hash.truncate(SECRET_DIGITS);
         }
-        let description = file_name(self.name).to_owned();
-        let named = self.copied.iter().filter(|(_, copy)| copy.is_named).map(|(path, _)| path);
         let mut room = TEXT_BYTES;
-        for path in
-            [&description].into_iter().chain(&self.needed).chain(reads.into_iter().flatten()).chain(named)
-        {
+        for path in self.wanted_files(reads) {
             if !inputs.texts.contains_key(path)
                 && let Some(text) = self.shared_text(path).filter(|text| text.len() <= room)
             {
                 room -= text.len();
-                inputs.texts.insert(path.clone(), text);
+                inputs.texts.insert(path.to_owned(), text);
             }
         }
         for (path, copy) in &self.copied {
@@ -295,17 +333,19 @@ impl ScenarioSource {
         inputs
     }
 
-    /// Returns the files that were edited on the disk, although the scenario was built from a bundle's texts of them.
+    /// Returns the files that were edited on the disk, although the scenario was built from a bundle's copies of them.
     pub(super) fn edited_files(&self) -> Vec<String> {
-        let is_edited = |(path, text): &(&String, &String)| {
-            self.read_disk(path, u64::MAX).is_ok_and(|bytes| decode(&bytes) != decode(text.as_bytes()))
+        let is_edited = |path: &&String| {
+            self.saved_contents(path).is_some_and(|saved| {
+                let here = self.read_disk(path, u64::MAX);
+                here.is_ok_and(|here| {
+                    here != saved && (decode(&here).is_err() || decode(&here) != decode(&saved))
+                })
+            })
         };
-        self.saved
-            .iter()
-            .flat_map(|saved| &saved.texts)
-            .filter(is_edited)
-            .map(|(path, _)| path.clone())
-            .collect()
+        let Some(saved) = &self.saved else { return Vec::new() };
+        let copied = saved.sources.keys().filter(|path| !saved.unread.contains_key(*path));
+        copied.filter(is_edited).cloned().collect()
     }
 
     /// Returns the files below a directory, relative to it and in order; `None` if the path is no directory.
@@ -336,8 +376,8 @@ impl ScenarioSource {
 
     /// Like [`fetch`](Self::fetch), but may stop after `length` bytes.
     pub fn fetch_beginning(&self, path: &str, length: u64) -> Result<Vec<u8>, String> {
-        if let Some(text) = self.saved.as_ref().and_then(|saved| saved.text_of(path)) {
-            return Ok(text.clone().into_bytes());
+        if let Some(contents) = self.saved_contents(path) {
+            return Ok(contents);
         }
         self.read_disk(path, length).map_err(|why| match self.is_bundle() && self.has_file(path) {
             true => format!(
@@ -345,6 +385,12 @@ impl ScenarioSource {
             ),
             false => why,
         })
+    }
+
+    /// Returns what a file contained in the run of a bundle, if the bundle or this machine has kept that.
+    fn saved_contents(&self, path: &str) -> Option<Vec<u8>> {
+        let saved = self.saved.as_ref()?;
+        saved.text_of(path).map(|text| text.clone().into_bytes()).or_else(|| saved.local_copy(path))
     }
 
     fn read_disk(&self, path: &str, length: u64) -> Result<Vec<u8>, String> {

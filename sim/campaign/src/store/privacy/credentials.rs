@@ -23,7 +23,8 @@ const SHORTEST_FULL_LINE: usize = 40;
 
 const FILE_NAMES: &str = ".boto .dockercfg .dockerconfigjson .git-credentials .htpasswd .my.cnf .mylogin.cnf .netrc \
     .npmrc .pg_service.conf .pgpass .pypirc .s3cfg .secrets .terraformrc .vault-token .yarnrc.yml _netrc \
-    application_default_credentials.json auth.json credentials htpasswd kubeconfig pgpass.conf rclone.conf";
+    application_default_credentials.json auth.json credentials htpasswd kubeconfig password passwords \
+    pgpass.conf rclone.conf secret";
 /// Names that mean credentials with the extension of a format for settings.
 const STEMS: &str = ".secrets client_secret credentials secret secrets";
 const SETTINGS_EXTENSIONS: &str = "cfg conf csv ini json properties toml txt xml yaml yml";
@@ -33,8 +34,8 @@ const PATH_ENDS: [&str; 3] = [".docker/config.json", ".m2/settings.xml", "gh/hos
 
 /// The extensions of the code and the output that builds and runs leave behind. What follows `token:` there is no secret.
 const GENERATED_EXTENSIONS: &str = "c cjs css go h html java js log map md mjs out py rb repro rs ts";
-/// The length up to which an ignored file may be one of settings.
-const LONGEST_SETTINGS: u64 = 16 << 10;
+/// The length up to which an unshared file may be one of settings.
+pub(in crate::store) const LONGEST_SETTINGS: u64 = 16 << 10;
 
 fn is_among(word: Option<&std::ffi::OsStr>, list: &str) -> bool {
     word.is_some_and(|word| list.split(' ').any(|listed| word.eq_ignore_ascii_case(listed)))
@@ -131,7 +132,7 @@ pub(super) fn is_well_known(path: &Path) -> bool {
 /// Adds the secrets in such a file.
 pub(super) fn add_well_known(path: &Path, text: &str) {
     let path = &original_of(path);
-    add_secrets(path, text, Secrecy::Credential);
+    add_secrets(path, text, Secrecy::Credential, is_among(path.file_name(), "password passwords secret"));
     let words = Vec::from_iter(text.split_whitespace());
     if is_among(path.file_name(), ".netrc _netrc") {
         let passwords = words.windows(2).filter(|pair| pair[0] == "password");
@@ -142,22 +143,20 @@ pub(super) fn add_well_known(path: &Path, text: &str) {
     }
 }
 
-/// Adds what looks like a secret in a file that git ignores.
-pub(super) fn add_suspected(path: &Path) {
-    if path.metadata().is_ok_and(|found| found.is_file() && found.len() <= LONGEST_SETTINGS)
-        && !is_among(path.extension(), GENERATED_EXTENSIONS)
-        && let Ok(bytes) = std::fs::read(path)
-    {
-        add_secrets(path, &super::settings_text(&bytes), Secrecy::Suspected);
+/// Adds what looks like a secret in a file that git does not share, or that `is_closed` to other users.
+pub(super) fn add_suspected(path: &Path, contents: &[u8], is_closed: bool) {
+    if contents.len() as u64 <= LONGEST_SETTINGS && !is_among(path.extension(), GENERATED_EXTENSIONS) {
+        add_secrets(path, &super::settings_text(contents), Secrecy::Suspected, is_closed);
     }
 }
 
-/// Adds the passwords among the settings of a file, or its only word.
-fn add_secrets(path: &Path, text: &str, secrecy: Secrecy) {
-    let (whole, name) = (text.trim(), path.file_name().unwrap_or_default().to_string_lossy());
-    let is_one_word = !whole.contains(char::is_whitespace);
-    if is_one_word && (looks_generated(whole) || is_secret_name(&name)) {
-        secrets::add_value(whole, secrecy);
+/// Adds the passwords among the settings of a file, or its only word. If it `may_be_list`, each line can be a password.
+fn add_secrets(path: &Path, text: &str, secrecy: Secrecy, may_be_list: bool) {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let words: Vec<_> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    if (may_be_list || words.len() == 1) && !words.iter().any(|word| word.contains(char::is_whitespace)) {
+        let passwords = words.iter().filter(|word| looks_generated(word) || is_secret_name(&name));
+        passwords.for_each(|password| secrets::add_value(password, secrecy));
     }
     text.lines().for_each(|line| secrets::add_settings(line.trim(), secrecy));
 }

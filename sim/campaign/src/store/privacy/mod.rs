@@ -1,11 +1,14 @@
 //! Decides which files of a project are private, and adds the secrets in them to those that reports mask.
 
 mod credentials;
+mod local_copies;
 
 use crate::base::encoding::{decode, decode_leniently, is_utf16};
+use crate::base::files;
 use crate::store::inputs::hash;
-use crate::store::scenario_files::IgnoreFilter;
+use crate::store::scenario_files::UnsharedFilter;
 use crate::store::scenario_source::TEXT_BYTES;
+pub(super) use credentials::LONGEST_SETTINGS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -20,9 +23,9 @@ pub(super) struct PrivateFiles {
     places: BTreeSet<PathBuf>,
     /// The hashes of their contents, by which a link, a copy or another spelling of a path is recognised.
     hashes: BTreeSet<String>,
-    /// The files that `ignored` has not been applied to yet.
+    /// The files that `unshared` has not been applied to yet.
     undecided: BTreeSet<String>,
-    ignored: IgnoreFilter,
+    unshared: UnsharedFilter,
 }
 
 /// Returns the text of a file, or none if that is binary. Damage does not keep the rest from being masked.
@@ -35,14 +38,14 @@ fn settings_text(bytes: &[u8]) -> String {
 }
 
 impl PrivateFiles {
-    pub(super) fn new(project: &Path, ignored: IgnoreFilter) -> Self {
+    pub(super) fn new(project: &Path, unshared: UnsharedFilter) -> Self {
         PrivateFiles {
             project: project.canonicalize().unwrap_or_else(|_| project.to_owned()),
             paths: BTreeSet::new(),
             places: BTreeSet::new(),
             hashes: BTreeSet::new(),
             undecided: BTreeSet::new(),
-            ignored,
+            unshared,
         }
     }
 
@@ -50,12 +53,22 @@ impl PrivateFiles {
         self.paths.contains(path) || self.hashes.contains(hash)
     }
 
-    /// Whether a path of the machine leads to one of them, or to a file of credentials that was not examined.
+    /// Whether a path of the machine leads to one of them, or to a closed file or one of credentials that was not examined.
     pub(super) fn contains_place(&self, path: &Path) -> bool {
         path.canonicalize().is_ok_and(|place| {
             let name = place.strip_prefix(&self.project).unwrap_or(&place);
-            place.is_file() && (self.places.contains(&place) || credentials::is_well_known(name))
+            place.is_file()
+                && (self.places.contains(&place)
+                    || credentials::is_well_known(name)
+                    || self.is_closed(&place))
         })
+    }
+
+    /// Whether others may not read a file, or enter a directory above it. The project's own directory does not count,
+    /// because it often lies in a closed home directory.
+    fn is_closed(&self, place: &Path) -> bool {
+        let mut steps = place.ancestors().take_while(|step| !self.project.starts_with(step));
+        steps.any(|step| step.metadata().is_ok_and(|found| !files::is_open_to_others(&found)))
     }
 
     /// Adds a variable of the shell, which a bundle lists among the files.
@@ -97,8 +110,8 @@ impl PrivateFiles {
         }
     }
 
-    /// Adds those of the examined files that git ignores.
-    pub(super) fn add_ignored(&mut self) {
+    /// Returns those of the examined files that git does not share, or that others may not read.
+    pub(super) fn take_unshared(&mut self) -> BTreeSet<String> {
         let mut paths_by_place: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
         for path in std::mem::take(&mut self.undecided) {
             for place in self.places_of(&path) {
@@ -106,11 +119,19 @@ impl PrivateFiles {
             }
         }
         let places = Vec::from_iter(paths_by_place.keys().map(PathBuf::as_path));
-        for place in (self.ignored)(&self.project, &places) {
-            credentials::add_suspected(&place);
-            self.paths.extend(paths_by_place.get(&place).into_iter().flatten().cloned());
-            self.places.insert(place);
-        }
+        let unshared = (self.unshared)(&self.project, &places);
+        paths_by_place.retain(|place, _| unshared.contains(place) || self.is_closed(place));
+        paths_by_place.into_values().flatten().collect()
+    }
+
+    /// Adds such a file, given more than [`LONGEST_SETTINGS`] bytes of it unless it is shorter. A shared file with the
+    /// same contents stays shared, because builds copy many.
+    pub(super) fn add_unshared(&mut self, path: &str, beginning: &[u8]) {
+        self.paths.insert(path.to_owned());
+        let mut places = self.places_of(path);
+        let is_closed = places.iter().any(|place| self.is_closed(place));
+        credentials::add_suspected(path.as_ref(), beginning, is_closed);
+        self.places.append(&mut places);
     }
 }
 
