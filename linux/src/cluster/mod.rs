@@ -310,7 +310,7 @@ impl Cluster {
     }
 
     /// Sets a variable for the program that was added last. Programs see none of the test's own variables.
-    /// In the value of `PATH`, `$PATH` stands for its former value.
+    /// In the value of `PATH`, `$PATH` stands for its former value. Reports mask a secret value.
     #[track_caller]
     pub fn env(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         let name: String = name.into();
@@ -318,6 +318,7 @@ impl Cluster {
         if name == "PATH" {
             value = value.replace("${PATH}", "$PATH").replace("$PATH", self.last().search_path());
         }
+        seedfast_campaign::conceal_variable(self.last().name, &name, &value);
         self.last().environment.push((name, value));
         self.changed()
     }

@@ -53,7 +53,8 @@ pub use base::exact_time::{TimeUnit, exact_down_to};
 pub use base::memory::machine_memory;
 pub use base::old_program::{OLD_PROGRAM_FAILED, UPGRADE_FROM, with_old_program};
 pub use base::secrets::{
-    is_secret_field, is_secret_header, is_secret_name, looks_generated, mask, mask_data,
+    SECRET_PLACEHOLDER, conceal_variable, is_secret_field, is_secret_header, is_secret_name, looks_generated,
+    mask, mask_data,
 };
 pub use base::stack::STACK_BYTES;
 pub use base::status::{StatusEntry, pause_status};

@@ -3,13 +3,11 @@
 use super::{ProjectServer, ServerEngine};
 use crate::settings::ProjectSettings;
 use crate::sources::{ProjectFile, mentions, pattern, variables_read_by};
-use seedfast_campaign::{is_secret_name, looks_generated};
+use seedfast_campaign::{SECRET_PLACEHOLDER, is_secret_name, looks_generated};
 use std::collections::BTreeMap;
 
 /// A port of loopback leads to its server. Drivers of MySQL would take `localhost` for a Unix socket.
 const HOST: &str = "127.0.0.1";
-/// What stands for a secret. Frameworks demand 32 characters of a key.
-const PLACEHOLDER: &str = "placeholder-that-seedfast-init-wrote";
 
 impl ProjectServer<'_> {
     /// Returns its address in the form of a `declared` one, which may be empty, and creates the login of that.
@@ -79,7 +77,7 @@ fn of_server(name: &str, declared: &str, servers: &mut [ProjectServer<'_>]) -> O
             .then_some(if server.scheme() == "amqp" { "guest" } else { "" })?
             .to_owned()
     } else if name.contains("PASS") {
-        PLACEHOLDER.to_owned()
+        SECRET_PLACEHOLDER.to_owned()
     } else if ends("USER USERNAME") {
         server.add_login(own, None);
         own.unwrap_or(server.user()).to_owned()
@@ -101,7 +99,7 @@ pub(crate) fn spare_variables(
     settings: &ProjectSettings,
 ) -> BTreeMap<String, Option<String>> {
     let value = |name: &str| match is_secret_name(name) {
-        true => Some(PLACEHOLDER.to_owned()),
+        true => Some(SECRET_PLACEHOLDER.to_owned()),
         false => settings.variables.get(name)?.example.clone().filter(|example| is_plain(example)),
     };
     let required = variables_read_by(code).into_iter().filter(|(_, has_default)| !has_default);
@@ -129,7 +127,7 @@ pub(crate) fn variables_for(
             && (code.iter().any(|file| mentions(&file.text, &spellings)) || name.ends_with("_ENV"));
         let value = match of_server(name, &declared.value, servers) {
             Some(value) => value,
-            None if is_needed && is_secret_name(name) => PLACEHOLDER.to_owned(),
+            None if is_needed && is_secret_name(name) => SECRET_PLACEHOLDER.to_owned(),
             None if (is_needed && is_plain(&declared.value)) || name == "DJANGO_SETTINGS_MODULE" => {
                 declared.value.clone()
             }

@@ -25,12 +25,7 @@ impl Console<'_> {
     /// # Errors
     /// If writing fails for any other reason, such as a full disk behind a redirection.
     pub fn print(&mut self, text: &str) -> Result<(), UserError> {
-        self.print_unmasked(&secrets::mask(text))
-    }
-
-    /// Like [`print`](Self::print), for a user who has asked for the exact output of programs.
-    pub(crate) fn print_unmasked(&mut self, text: &str) -> Result<(), UserError> {
-        let mut text = inert::text(text);
+        let mut text = inert::text(&secrets::mask(text));
         if self.colour {
             // The text of a program can gain only these few styles, and only on a terminal.
             for style in Paint::STYLES {

@@ -1,7 +1,7 @@
 //! The `replay` command: shows one run, of a seed or of a bundle, in detail.
 
 use crate::base::status::StatusEntry;
-use crate::base::{files, interrupt};
+use crate::base::{files, interrupt, secrets};
 
 use crate::base::hint::ReplayHint;
 use crate::base::identity::BuildIdentity;
@@ -285,14 +285,14 @@ fn print_events(
     }
     let mut text = LEGEND.to_owned();
     for line in events::lines(trace, &words, labels, Filter { lanes: &options.node, words: &options.kind }) {
-        text.push_str(&line);
+        text.push_str(&secrets::mask_data(&line));
         text.push('\n');
         if text.len() >= PIECE {
-            console.print_unmasked(&std::mem::take(&mut text))?;
+            console.print(&std::mem::take(&mut text))?;
         }
     }
     text.push('\n');
-    console.print_unmasked(&text)
+    console.print(&text)
 }
 
 /// Runs a plan in a new world, and again in one that has run other seeds of the scenario.

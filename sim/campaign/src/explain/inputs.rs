@@ -2,7 +2,9 @@
 //! each process.
 
 use super::seconds;
+use crate::base::secrets;
 use crate::run::events;
+use crate::store::privacy::SECRET_DIGITS;
 use seedfast_sim::Scenario;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::EventKind;
@@ -52,13 +54,20 @@ pub(crate) fn effect(variables: &[(String, String)], without: &[u8], with: &[u8]
 /// When the executable was built, and the hash of each input.
 type InputRecord = (SystemTime, BTreeMap<String, u128>);
 
+/// Returns a hash, which for a secret is too short to confirm a guess.
+fn hash_of_input(bytes: &[u8]) -> u128 {
+    let hash = XxHash3_128::oneshot(bytes);
+    let is_secret = str::from_utf8(bytes).is_ok_and(secrets::has_credential);
+    if is_secret { hash % 16_u128.pow(SECRET_DIGITS as u32) } else { hash }
+}
+
 /// Stores the hashes of the scenario's inputs in `directory`. Returns a warning if they were different when the same
 /// executable last ran.
 pub(crate) fn check(scenario: &dyn Scenario, directory: &Path) -> Option<String> {
     let inputs = Some(scenario.executor()?.inputs()).filter(|inputs| !inputs.is_empty())?;
     let built = std::env::current_exe().and_then(|path| path.metadata()?.modified()).ok()?;
     let record: InputRecord =
-        (built, inputs.into_iter().map(|(name, bytes)| (name, XxHash3_128::oneshot(&bytes))).collect_map());
+        (built, inputs.into_iter().map(|(name, bytes)| (name, hash_of_input(&bytes))).collect_map());
     let path = directory.join("inputs.json");
     let former =
         std::fs::read(&path).ok().and_then(|bytes| serde_json::from_slice::<InputRecord>(&bytes).ok());

@@ -11,10 +11,10 @@ mod outages;
 mod page;
 mod run;
 
-use crate::base::identity;
 use crate::base::text::{Console, shell_path};
 use crate::base::user_error::UserError;
 use crate::base::watchdog::guarded;
+use crate::base::{identity, secrets};
 use crate::options::commands::DEFAULT_DIRECTORY;
 use crate::options::words::FromWords;
 use crate::options::{moment, nanoseconds};
@@ -96,9 +96,9 @@ pub(crate) fn play(
                 console,
             )
         });
-        call.answer(
-            &response.unwrap_or_else(|problem| json!({ "refused": problem.to_string() })).to_string(),
-        );
+        let mut response = response.unwrap_or_else(|problem| json!({ "refused": problem.to_string() }));
+        secrets::mask_json(&mut response);
+        call.answer(&response.to_string());
         if quits {
             break;
         }

@@ -110,7 +110,9 @@ impl FailureKind {
             }
         }
         let name = FailureKind::of_identity(&identity).name;
+        // An earlier release may have stored the name with a value that is masked now.
         name == self.name
+            || name == mask(&self.name)
             || (self.name.contains("***") && mask_within_names(&name) == mask_within_names(&self.name))
     }
 

@@ -23,6 +23,7 @@ pub use regression::{judge_bundle, replay_bundle};
 
 use crate::base::duration::human;
 use crate::base::hint::ReplayHint;
+use crate::base::secrets;
 use crate::base::text::{Paint, abbreviated, count, with_short_sets};
 use crate::base::user_error::UserError;
 use crate::explain::faults::of_setting;
@@ -299,9 +300,7 @@ impl Shrunk {
         for line in self.faults.iter().chain(&self.settings()) {
             let _ = writeln!(text, "#     {line}");
         }
-        text.push_str("#\n");
-        text.push_str(&body);
-        self.bundle.write_text(path, &text)
+        self.bundle.write_text(path, &format!("{}#\n{body}", secrets::mask(&text)))
     }
 
     /// Describes how the size of the cluster has changed, if it has.

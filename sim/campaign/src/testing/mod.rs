@@ -35,6 +35,7 @@ use crate::base::files;
 use crate::base::hint::ReplayHint;
 use crate::base::identity;
 use crate::base::panics;
+use crate::base::secrets;
 use crate::base::seeds::{self, SeedRange, Seeds, Shard};
 use crate::base::stack::with_large_stack;
 use crate::base::text::{Console, Paint, shell_path};
@@ -302,9 +303,9 @@ impl Check {
             text += &conclusion.verdict(Paint(false));
         }
         if !broken && !conclusion.warnings().is_empty() {
-            self.show_warnings(&conclusion.verdict(Paint(false)));
+            self.show_warnings(&secrets::mask(&conclusion.verdict(Paint(false))));
         }
-        Ok(TestReport { broken, text })
+        Ok(TestReport { broken, text: secrets::mask(&text) })
     }
 
     /// Prints a verdict with warnings where the test runner does not discard it, although the test passes.

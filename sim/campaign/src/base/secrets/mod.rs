@@ -31,6 +31,11 @@ const CUT_END: &str = "..]";
 const PAYLOAD_STARTS: [&str; 2] = ["\"", ": "];
 /// The length from which the beginning of a credential is masked wherever it stands.
 const LONG_PIECE: usize = 20;
+/// What the commands and sentences of a report consist of, beside names.
+const OWN_WORDS: &str = "seedfast replay shrink show fixed --verbose seedfast-failures shrunk.repro docker pull compose \
+    server client test volume user";
+/// What `init` writes in place of a secret. Frameworks demand 32 characters of a key.
+pub const SECRET_PLACEHOLDER: &str = "placeholder-that-seedfast-init-wrote";
 
 /// How certain it is that a value is a secret.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +86,27 @@ pub(crate) fn add(name: Option<&str>, value: &str) {
             }
         }
         add_settings(line, Secrecy::Credential);
+    }
+}
+
+/// Masks the secrets in a variable that a scenario sets for a program, and keeps files that repeat them out of bundles.
+///
+/// Unlike a `.env` file, a scenario mostly sets options, so `MAX_KEYS=1000` and `JAVA_OPTS=-XX:+UseSerialGC` stay readable.
+pub fn conceal_variable(program: &str, name: &str, value: &str) {
+    for line in value.lines().map(str::trim).filter(|line| !line.contains(SECRET_PLACEHOLDER)) {
+        let mut found = of_parameter(name, line);
+        if !names::is_descriptive_name(name) {
+            let words = line.split([' ', '=']).filter(|word| !names::is_file_path(word));
+            found.extend(words.flat_map(names::generated_parts).filter(|part| names::looks_random(part)));
+        }
+        for secret in found.into_iter().map(names::without_scheme).filter(|one| !names::is_reference(one)) {
+            add_value(secret, Secrecy::Credential);
+        }
+        add_settings(line, Secrecy::Suspected);
+    }
+    if exist() {
+        add_own_words();
+        add_name(program);
     }
 }
 
@@ -171,6 +197,11 @@ pub(crate) fn add_name(name: &str) {
     known().names.extend([name, name.trim_start_matches("./")].map(str::to_owned));
 }
 
+/// Keeps a password such as `test` from damaging the commands in a report.
+pub(crate) fn add_own_words() {
+    OWN_WORDS.split(' ').for_each(add_name);
+}
+
 /// Keeps a line intact that users paste. It must consist of names and of what is masked already.
 pub(crate) fn spare(line: &str) {
     if is_active() && mask(line) != line {
@@ -195,7 +226,7 @@ pub(crate) fn exist() -> bool {
     !known().values.is_empty()
 }
 
-/// Whether a scenario was loaded from files, so that the structured results have to be masked too.
+/// Whether a scenario was loaded from files or has secrets, so that the structured results have to be masked too.
 pub(crate) fn is_active() -> bool {
     !known().names.is_empty()
 }
@@ -351,6 +382,8 @@ fn masked(text: &str, origin: TextOrigin) -> String {
     }
     let encoded = known.encoded.iter().flat_map(|form| text.match_indices(form));
     places.extend(encoded.map(|(at, form)| at..at + form.len()));
+    // An event shows only the first bytes of a write, in hexadecimal.
+    places.extend(known.encoded.iter().flat_map(|form| pieces(text, form, false)));
     places.retain(|place| !known.is_within_name(text, place));
     places.shared_sort_by_key(|place| place.start);
     let mut masked = String::new();

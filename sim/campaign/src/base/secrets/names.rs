@@ -27,6 +27,8 @@ const FILE_EXTENSIONS: &str =
 const SHORTEST_GENERATED: usize = 8;
 /// The length from which any word counts as generated.
 const LONGEST_NAME: usize = 20;
+/// The number of changes between letters and digits from which a word is no name.
+const FEWEST_RANDOM_CHANGES: usize = 3;
 
 fn is_among(word: &str, list: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
@@ -140,6 +142,13 @@ pub(crate) fn generated_parts(value: &str) -> impl Iterator<Item = &str> {
     };
     let parts = value.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_+".contains(letter));
     parts.filter(move |part| part.len() >= LONGEST_NAME || part.split(['-', '_', '+']).any(is_mixed))
+}
+
+/// Whether letters and digits alternate in a word more often than in `postgres16` or `Xmx1024m`.
+pub(super) fn looks_random(word: &str) -> bool {
+    let is_change =
+        |pair: &&[u8]| pair.iter().any(u8::is_ascii_digit) && pair.iter().any(u8::is_ascii_alphabetic);
+    word.as_bytes().windows(2).filter(is_change).count() >= FEWEST_RANDOM_CHANGES
 }
 
 /// Whether a part of a value looks generated.

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The digits that are kept of the hash of a private file: enough to notice a change, and too few to confirm a guess.
-pub(super) const SECRET_DIGITS: usize = 3;
+pub(crate) const SECRET_DIGITS: usize = 3;
 
 /// The files of which bundles have only a short hash.
 pub(super) struct PrivateFiles {
