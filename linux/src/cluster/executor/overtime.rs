@@ -39,6 +39,26 @@ impl Cluster {
         request: &JobRequest,
         sink: &mut dyn TraceSink,
     ) -> Result<JobResponse, String> {
+        let Some((plan, aliases)) = self.resolve_aliases(&request.plan)? else {
+            return self.run_with_overtime(request, sink);
+        };
+        let mut response = self.run_with_overtime(&JobRequest { plan, ..request.clone() }, sink)?;
+        let activity = &mut response.activity;
+        let repeated = activity.repeats.iter_mut().map(|repeat| &mut repeat.last);
+        for execution in activity.tests.iter_mut().chain(repeated) {
+            aliases.restore(&execution.test.suite, &mut execution.test.name);
+        }
+        for failure in &mut response.failures {
+            aliases.restore(&failure.identity.program, &mut failure.identity.test);
+        }
+        Ok(response)
+    }
+
+    fn run_with_overtime(
+        &self,
+        request: &JobRequest,
+        sink: &mut dyn TraceSink,
+    ) -> Result<JobResponse, String> {
         let mut trace = ContinuedTrace::new(sink);
         let mut first_attempt = None;
         let length = match self.calm_length.get() {

@@ -2,7 +2,7 @@
 //!
 //! A seed draws one such test of each suite. These runs are made when a plan first needs them.
 
-use super::aliases::public_name;
+use super::aliases::{public_name, public_test};
 use super::left_out_by;
 use super::verdicts::{ending_clause, last_lines};
 use crate::cluster::Cluster;
@@ -84,7 +84,7 @@ fn expectations(executions: &[TestExecution]) -> impl Iterator<Item = (PlanKey, 
     let size = executions
         .get(1)
         .map(|one| (PlanKey::ReportedTests(one.test.suite.clone()), executions.len() as u64));
-    unusable.map(|execution| (PlanKey::LeftOut(execution.test.clone()), 0)).chain(size)
+    unusable.map(|execution| (PlanKey::LeftOut(public_test(&execution.test, executions)), 0)).chain(size)
 }
 
 impl Cluster {
@@ -99,7 +99,7 @@ impl Cluster {
         plan
     }
 
-    fn baseline(&self, test: &SuiteTest) -> BaselineResult {
+    pub(super) fn baseline(&self, test: &SuiteTest) -> BaselineResult {
         self.baseline_with(&only(test))
     }
 
@@ -188,7 +188,9 @@ impl Cluster {
                     ));
                 }
                 _ if spec.select.is_empty() => tests.push(whole),
-                parts => tests.extend(BTreeSet::from_iter(parts.iter().map(|part| part.test.clone()))),
+                parts => {
+                    tests.extend(BTreeSet::from_iter(parts.iter().map(|part| public_test(&part.test, parts))))
+                }
             }
         }
         Ok(tests)
