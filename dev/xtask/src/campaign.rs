@@ -186,7 +186,10 @@ impl Binary {
 
     /// A command that runs it, in the repository's root.
     pub(crate) fn command(&self) -> Command {
-        shell::command(&self.path)
+        let mut command = shell::command(&self.path);
+        // Failing campaigns keep copies of private files there.
+        command.env("XDG_STATE_HOME", shell::root().join("target/state"));
+        command
     }
 
     /// Returns the names of all scenarios, including those with a planted bug.

@@ -49,6 +49,7 @@ fn check(binary: &Path) -> TaskResult {
             .args(arguments)
             .env("WALLET_FLAGS", flags)
             .env("XDG_CACHE_HOME", &scratch)
+            .env("XDG_STATE_HOME", &scratch)
             .env("SEEDFAST_IMAGE_TOOLS", "");
         eprintln!("$ WALLET_FLAGS={flags} {}", shell::line(&command));
         let output = shell::output(&mut command)?;

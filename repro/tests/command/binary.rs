@@ -3,9 +3,12 @@
 use crate::fakes::{Ran, Scratch, read, read_text, saved_campaign};
 use std::process::{Command, Output, Stdio};
 
+/// The directory for the local copies of private files, in place of that of the user.
+pub(crate) const STATE: (&str, &str) = ("XDG_STATE_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/state"));
+
 pub(crate) fn seedfast(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_seedfast"));
-    command.args(arguments).current_dir(std::env::temp_dir()).env_remove("RUST_BACKTRACE");
+    command.args(arguments).current_dir(std::env::temp_dir()).env_remove("RUST_BACKTRACE").envs([STATE]);
     command
 }
 

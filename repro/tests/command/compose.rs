@@ -31,6 +31,7 @@ pub(crate) fn run(scratch: &Scratch, line: &str) -> Ran {
     command
         .env("SEEDFAST_IMAGE_TOOLS", "")
         .env("XDG_CACHE_HOME", cache.path())
+        .env("XDG_STATE_HOME", cache.path())
         .env("OF_SHELL", "shell-value-4f9a1c7e");
     ended(command.current_dir(scratch.path()).output())
 }
@@ -155,7 +156,7 @@ secrets: { key: { file: key.txt } }
     ];
     let cluster = format!("{CLUSTER}judges.quiet.never = 'leak'\nserver.a.files = ['.env', '*.txt']");
     let first = project(&[&secrets[..], &[("compose.yaml", compose), ("c.toml", &cluster)]].concat());
-    run(&first, LOGS).exits(1).prints("leak dot-value-7c1e9a4f file-value-9a4f7c1e shell-value-4f9a1c7e key");
+    run(&first, LOGS).exits(1).prints("log         leak *** *** *** ***");
     run(&first, "run c.toml --seeds 0..1 --jobs 1 --no-shrink --out seedfast-failures").exits(1);
     let bundle = read_text(first.file("seedfast-failures/c-0.repro"));
     assert!(bundle.contains("leak *** *** *** ***"), "{bundle}");

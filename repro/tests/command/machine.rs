@@ -16,7 +16,9 @@ fn cluster(name: &str, text: &str) -> Scratch {
 fn under(scratch: &Scratch, prefix: &str, arguments: &str) -> Ran {
     let mut shell = Command::new("bash");
     shell.args(["-c", &format!("{prefix} \"$0\" {arguments}"), env!("CARGO_BIN_EXE_seedfast")]);
-    ended(shell.current_dir(scratch.path()).env_remove("RUST_BACKTRACE").output())
+    ended(
+        shell.current_dir(scratch.path()).env_remove("RUST_BACKTRACE").envs([crate::binary::STATE]).output(),
+    )
 }
 
 fn run(scratch: &Scratch, arguments: &str) -> Ran {

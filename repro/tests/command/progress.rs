@@ -25,7 +25,12 @@ fn interrupt_on_terminal(scratch: &Scratch, line: &str, is_enough: impl Fn(&str)
     let line = format!("stty cols 200 rows 40; exec timeout --foreground 300 \"$PROGRAM\" {line}");
     let mut command = Command::new("script");
     command.args(["-qec", &line, "/dev/null"]).current_dir(scratch.path()).env_remove("NO_COLOR");
-    command.envs([("PROGRAM", env!("CARGO_BIN_EXE_seedfast")), ("TERM", "xterm"), ("SHELL", "/bin/sh")]);
+    command.envs([
+        ("PROGRAM", env!("CARGO_BIN_EXE_seedfast")),
+        ("TERM", "xterm"),
+        ("SHELL", "/bin/sh"),
+        crate::binary::STATE,
+    ]);
     let Ok(mut terminal) = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn() else {
         seedfast_testkit::skip::leave_out("`script` of util-linux is not installed");
         return None;

@@ -94,20 +94,6 @@ fn a_mounted_private_file_has_three_digits_and_no_length() {
 }
 
 #[test]
-fn a_project_in_an_ignored_directory_keeps_the_other_rules() {
-    let scratch = project(&[
-        (".gitignore", "local/\n*.conf\n/local/dump\n"),
-        ("local/c.toml", &failing("cat * >/dev/null")),
-        ("local/prod.conf", "madeup one"),
-        ("local/dump", "madeup two"),
-        ("local/code", "ordinary text"),
-    ]);
-    run(&scratch, &CAMPAIGN.replace("c.toml", "local/c.toml")).exits(1);
-    let bundle = read_text(scratch.file(BUNDLE));
-    assert!(!bundle.contains("madeup") && bundle.contains("ordinary text"), "{bundle}");
-}
-
-#[test]
 fn a_file_is_stored_unless_it_has_a_secret() {
     let joined = format!("k = ('-----BEGIN PRIVATE KEY-----'\n  'madeup{}')", "A1".repeat(29));
     let private = [
@@ -208,6 +194,7 @@ fn ignored_files_are_only_hashed_with_and_without_git() {
     assert!(bundle.contains("negated text"), "{bundle}");
 
     assert!(Command::new("git").args(["init", "-q", scratch.path()]).status().unwrap().success());
+    assert!(Command::new("git").args(["-C", scratch.path(), "add", "."]).status().unwrap().success());
     fs::create_dir_all(scratch.file(".git/info")).unwrap();
     scratch.put(".git/info/exclude", "code\n");
     let bundle = bundle_of(&scratch);
@@ -217,9 +204,9 @@ fn ignored_files_are_only_hashed_with_and_without_git() {
 }
 
 #[test]
-fn a_worktree_has_the_excludes_and_the_settings_of_its_repository() {
+fn a_worktree_shares_what_it_tracks_and_does_not_ignore() {
     let cluster = failing("cat *.txt */*.txt >/dev/null");
-    let scratch = project(&[("main/excludes of mine", "configured.txt")]);
+    let scratch = project(&[("main/unused", "")]);
     let git = |line: &[&str]| {
         let mut git = Command::new("git");
         git.current_dir(scratch.file("main")).args(["-c", "user.name=a", "-c", "user.email=a@example.com"]);
@@ -228,15 +215,9 @@ fn a_worktree_has_the_excludes_and_the_settings_of_its_repository() {
     git(&["init"]);
     git(&["commit", "--allow-empty", "--no-gpg-sign", "-m", "a"]);
     git(&["worktree", "add", "../linked"]);
-    git(&["config", "core.excludesFile", &scratch.file("main/excludes of mine")]);
-    git(&["config", "core.ignoreCase", "true"]);
     for (name, text) in [
-        ("main/.git/info/exclude", "excluded.txt"),
-        ("linked/c.toml", &cluster),
-        ("linked/.gitignore", "UPPER.txt\n{{name}}/\nclosed/\n!closed/a.txt\n*.{txt,md}\n"),
-        ("linked/configured.txt", "madeup one"),
-        ("linked/excluded.txt", "madeup two"),
-        ("linked/upper.txt", "madeup three"),
+        ("linked/c.toml", &*cluster),
+        ("linked/.gitignore", "{{name}}/\nclosed/\n!closed/a.txt\n*.{txt,md}\n"),
         ("linked/{{name}}/a.txt", "madeup four"),
         ("linked/closed/a.txt", "madeup five"),
         ("linked/plain.txt", "ordinary text"),
@@ -244,6 +225,8 @@ fn a_worktree_has_the_excludes_and_the_settings_of_its_repository() {
         fs::create_dir_all(scratch.0.join(name).parent().unwrap()).unwrap();
         scratch.put(name, text);
     }
+    git(&["-C", "../linked", "add", "--force", "."]);
+    scratch.put("linked/untracked.txt", "madeup six");
     run(&scratch, &CAMPAIGN.replace("c.toml", "linked/c.toml")).exits(1);
     let bundle = read_text(scratch.file(BUNDLE));
     assert!(!bundle.contains("madeup") && bundle.contains("ordinary text"), "{bundle}");
