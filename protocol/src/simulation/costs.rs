@@ -110,7 +110,7 @@ impl RequestMeter {
 
 /// Returns how an exceeded budget depends on time.
 pub(super) fn time_dependence(failure: &FailureRecord) -> Option<TimeDependence> {
-    matches!(failure.identity.rule.as_str(), LATENCY | PAUSE).then_some(TimeDependence::Deadline)
+    matches!(failure.identity.rule.as_str(), LATENCY | PAUSE).then_some(TimeDependence::Late)
 }
 
 /// The rules for the costs of a run, and its result.

@@ -10,7 +10,7 @@ use super::judges::{RunningJudge, RunningJudges};
 use super::members::DecidedMembers;
 use super::messaging::{SHORTEST_LINK_TIMEOUT, faulty_link_timeout};
 use super::nodes::RunningNodes;
-use super::phases::{PINNED, RunPhases};
+use super::phases::{PINNED, RunPhases, TIMEOUTS_PER_RECOVERY};
 use super::planner::ProtocolPlanner;
 use super::scene::{ProtocolScene, extension};
 use crate::{NodeConfig, NodeOrigin};
@@ -196,6 +196,9 @@ impl ProtocolPlanner<'_> {
         // It also checks that the plan has every setting.
         let mut observer = spec.processes.observer(size, &self.setting_ranges(), has_other_faults, plan)?;
         observer.grace = phases.grace;
+        if spec.pins.is_patient {
+            observer.keep_only_deadlines();
+        }
         let (nodes, founders) = (existing_nodes(plan), PeerSet::first(founders.into()));
 
         let allows_caught_panics =
@@ -286,7 +289,8 @@ impl ProtocolPlanner<'_> {
             is_searched: plan.seed_kind().is_some(),
             tolerates_lasting_faults: spec.assumptions.lasting.is_some(),
             untested: self.untested(),
-            recovery: phases.recovery,
+            recovery: phases.recovery + TIMEOUTS_PER_RECOVERY * phases.patience,
+            judges_only_stalls: spec.pins.is_patient,
             time_scale: TimeScale::of_plan(plan),
             extension: extension(&phases),
             slow_settings: self.slow_settings(plan, seed, phases.recovery),

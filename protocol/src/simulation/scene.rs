@@ -71,6 +71,8 @@ pub(super) struct ProtocolScene {
     pub(super) extension: Duration,
     /// Present if a deployed value is outside of the simulated range of its setting.
     pub(super) slow_settings: Option<SlowSettings>,
+    /// Whether this is a control run for a stall. The run that it is a control of has all other judges.
+    pub(super) judges_only_stalls: bool,
     pub(super) healed: Option<Instant>,
     pub(super) failures: Vec<FailureRecord>,
     pub(super) costs: CostJudge,

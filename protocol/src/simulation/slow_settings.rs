@@ -5,11 +5,13 @@
 //!
 //! 1. The values are moved into their ranges. If the failure remains, the deployed values are not its cause.
 //! 2. The deployed values stay, and the final checks come later. This run is the same until the faults have ended, so a
-//!    write that it still lacks is lost, and one that it has was only late.
+//!    write that it still lacks is lost, and one that it has was only late. After a stall, its clients also wait longer
+//!    for each response, and it has to complete all that it waits for.
 //! 3. If so long a wait cannot be simulated, the values move only part of the way. The first ones that fail show
-//!    whether these settings delay a write or lose it.
+//!    whether these settings cause a delay, or a loss or a permanent stall.
 //!
-//! A missed deadline needs only the first. A failure that no time can explain, such as a false invariant, gets none.
+//! An exceeded budget needs only the first, because its requests have completed. A failure that no time can explain, such
+//! as a false invariant, gets none.
 
 use super::nanos;
 use super::planner::ProtocolPlanner;
@@ -33,8 +35,10 @@ const MIN_WAIT: Nanos = 600 * SECOND;
 /// The way in which a failure may depend on time.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum TimeDependence {
-    /// Something has not happened by a deadline.
-    Deadline,
+    /// Something has happened, but too late.
+    Late,
+    /// Something has not happened by a deadline, and may never happen.
+    Stall,
     /// Something is missing at the end of the run, and may be lost or late.
     Missing,
 }
@@ -71,6 +75,8 @@ struct ControlChanges {
     values: BTreeMap<&'static str, u64>,
     /// The further time before the final checks.
     wait: Nanos,
+    /// Whether each request gets that time too, and only stalls are judged.
+    is_patient: bool,
 }
 
 enum ControlOutcome {
@@ -96,6 +102,12 @@ impl ControlOutcome {
 
     fn violates(&self, judge: &str) -> bool {
         self.failures().iter().any(|failure| failure.invariant == judge)
+    }
+
+    /// Whether it shows that what a judge has missed was only late.
+    fn is_witness(&self, judge: &str, is_stall: bool) -> bool {
+        // A run reports only its first stall, which may hide that of this judge.
+        if is_stall { self.has_held() } else { matches!(self, Self::Complete(_)) && !self.violates(judge) }
     }
 }
 
@@ -160,12 +172,16 @@ impl SlowSettings {
             Some(name) => vec![*name],
             None => all,
         };
-        if dependence == TimeDependence::Missing && !self.is_only_late(&settings, judge) {
-            return false;
+        let is_excused = match dependence {
+            TimeDependence::Late => true,
+            TimeDependence::Stall => self.is_only_late(&settings, judge, true),
+            TimeDependence::Missing => self.is_only_late(&settings, judge, false),
+        };
+        if is_excused {
+            self.responsible.extend(settings);
+            self.excused.insert(judge.clone());
         }
-        self.responsible.extend(settings);
-        self.excused.insert(judge.clone());
-        true
+        is_excused
     }
 
     pub(super) fn has_excused(&self) -> bool {
@@ -174,39 +190,42 @@ impl SlowSettings {
 
     fn within_ranges(&mut self, settings: &[&'static str]) -> &ControlOutcome {
         let values = settings.iter().map(|name| (*name, self.outlying[name].nearest)).collect();
-        self.control(ControlChanges { values, wait: 0 })
+        self.control(ControlChanges { values, wait: 0, is_patient: false })
     }
 
     /// Whether what a judge misses appears within the time that these settings can explain.
-    fn is_only_late(&mut self, settings: &[&'static str], judge: &str) -> bool {
+    fn is_only_late(&mut self, settings: &[&'static str], judge: &str, is_stall: bool) -> bool {
         let slowdown = settings.iter().map(|name| self.outlying[name].ratio()).fold(1, u64::saturating_mul);
         let max_wait = nanos(Duration::from_nanos(self.recovery.saturating_mul(slowdown))).max(MIN_WAIT);
         let mut wait = self.recovery.max(SECOND);
         let mut longest_complete = wait;
         while wait < max_wait {
             wait = max_wait.min(wait * STEP);
-            match self.control(ControlChanges { values: BTreeMap::new(), wait }) {
-                outcome @ ControlOutcome::Complete(_) if !outcome.violates(judge) => return true,
+            match self.control(ControlChanges { values: BTreeMap::new(), wait, is_patient: is_stall }) {
+                outcome if outcome.is_witness(judge, is_stall) => return true,
                 ControlOutcome::Complete(_) => longest_complete = wait,
+                outcome @ ControlOutcome::Aborted(_) if outcome.violates(judge) => longest_complete = wait,
                 // A deadline of lines may need a longer wait, and a device may be full after a shorter one.
                 ControlOutcome::Aborted(_) => {}
                 ControlOutcome::TooLong => break,
             }
         }
-        longest_complete < max_wait && self.only_delay(settings, judge, longest_complete)
+        longest_complete < max_wait && self.only_delay(settings, judge, is_stall, longest_complete)
     }
 
     /// Whether this wait removes the failure for the first values that have it, on the way from the ranges to the deployed ones.
-    fn only_delay(&mut self, settings: &[&'static str], judge: &str, wait: Nanos) -> bool {
+    fn only_delay(&mut self, settings: &[&'static str], judge: &str, is_stall: bool, wait: Nanos) -> bool {
         let mut factor: u64 = 1;
         // Every value has reached the deployed one before the factor overflows.
         while factor < u64::MAX {
             factor = factor.saturating_mul(STEP);
             let values: BTreeMap<_, _> =
                 settings.iter().map(|name| (*name, self.outlying[name].scaled(factor))).collect();
-            if self.control(ControlChanges { values: values.clone(), wait: 0 }).violates(judge) {
-                let outcome = self.control(ControlChanges { values, wait });
-                return matches!(outcome, ControlOutcome::Complete(_)) && !outcome.violates(judge);
+            let changes = ControlChanges { values, wait: 0, is_patient: is_stall };
+            let outcome = self.control(changes.clone());
+            // An earlier stall may hide that of this judge.
+            if outcome.violates(judge) || (is_stall && !outcome.failures().is_empty()) {
+                return self.control(ControlChanges { wait, ..changes }).is_witness(judge, is_stall);
             }
         }
         false
@@ -225,6 +244,7 @@ impl SlowSettings {
         let pins = &mut protocol.simulation.to_mut().pins;
         pins.values.extend(&changes.values);
         pins.final_wait = changes.wait;
+        pins.is_patient = changes.is_patient;
         let mut plan = self.plan.clone();
         plan.schedule.end += changes.wait;
 

@@ -27,7 +27,7 @@ impl ProtocolScene {
         if let Some(failure) =
             self.operated.as_ref().and_then(|cluster| cluster.outstanding(recovery, faults))
         {
-            return Some((failure, TimeDependence::Deadline));
+            return Some((failure, TimeDependence::Stall));
         }
         if let Some(what) = self
             .clients
@@ -45,11 +45,11 @@ impl ProtocolScene {
                 what +=
                     "; no node has written to its device (a log needs `open` in `start`, and every input)";
             }
-            return Some((FailureRecord::new("progress", what), TimeDependence::Deadline));
+            return Some((FailureRecord::new("progress", what), TimeDependence::Stall));
         }
         if self.running.is_any_starting() {
             let what = format!("a node is still starting after {recovery:?}");
-            return Some((FailureRecord::new("progress", what), TimeDependence::Deadline));
+            return Some((FailureRecord::new("progress", what), TimeDependence::Stall));
         }
         let mut state = self.running.state();
         state.impaired = self.excused();
@@ -69,7 +69,7 @@ impl ProtocolScene {
             let remark = "\nif a healthy member may stay unready, declare `allow_unready_members`".to_owned();
             let failure =
                 FailureRecord { node: Some(node.0), remark, ..FailureRecord::new("readiness", what) };
-            return Some((failure, TimeDependence::Deadline));
+            return Some((failure, TimeDependence::Stall));
         };
         let calm =
             lasting.map_or("without faults or requests".to_owned(), |faults| faults + " and no requests");
@@ -84,6 +84,9 @@ impl ProtocolScene {
         mut failures: Vec<FailureRecord>,
         dependence: impl Fn(&FailureRecord) -> Option<TimeDependence>,
     ) -> Vec<FailureRecord> {
+        if self.judges_only_stalls {
+            failures.retain(|failure| dependence(failure) == Some(TimeDependence::Stall));
+        }
         if let Some(slow) = &mut self.slow_settings {
             failures.retain(|failure| !dependence(failure).is_some_and(|way| slow.excuses(failure, way)));
         }
@@ -100,7 +103,7 @@ impl ProtocolScene {
         if !failures.iter().any(|failure| failure.class == FailureClass::Deadline) {
             return failures;
         }
-        let failures = self.unexcused(failures, |_| Some(TimeDependence::Deadline));
+        let failures = self.unexcused(failures, |_| Some(TimeDependence::Stall));
         if failures.is_empty() { self.observer.waive_deadlines(seen) } else { failures }
     }
 
@@ -142,7 +145,7 @@ impl ProtocolScene {
         }
         self.excuse_impaired();
         let of_lines = self.unexcused(self.observer.final_failures(), |failure| match failure.class {
-            FailureClass::Deadline => Some(TimeDependence::Deadline),
+            FailureClass::Deadline => Some(TimeDependence::Stall),
             _ => Some(TimeDependence::Missing),
         });
         self.failures.extend(of_lines);

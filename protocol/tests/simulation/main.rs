@@ -26,6 +26,7 @@ mod production;
 mod regressions;
 mod seeded;
 mod slow_settings;
+mod stalls;
 mod steps;
 mod stored;
 mod storms;

@@ -1,4 +1,4 @@
-//! A deployed value that makes a protocol slow fails no seed, and one that loses a write does.
+//! A deployed value that makes a protocol slow fails no seed, and one that loses a write or stalls permanently does.
 
 use crate::commands::command;
 use crate::{run, seeds_with, violations};

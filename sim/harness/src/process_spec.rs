@@ -175,6 +175,11 @@ impl ProcessObserver {
         self.judge.failures_by(line)
     }
 
+    /// Drops all judges that have no deadline after the faults.
+    pub fn keep_only_deadlines(&mut self) {
+        self.judge.keep_only_deadlines();
+    }
+
     /// Judges no deadline from now on. It takes the observation before which one was missed, and judges that instead.
     pub fn waive_deadlines(&mut self, seen: Seen<'_>) -> Vec<FailureRecord> {
         self.judge.waive_deadlines();

@@ -16,6 +16,7 @@ impl<S: TypedService> ProtocolClients<S> {
             members: self.servers,
             timeout: Duration::from_nanos(self.timeout),
             attempt_timeout: Duration::from_nanos(self.draw_attempt_timeout(id)),
+            patience: Duration::from_nanos(self.current_patience()),
             is_healed: self.log.is_healed,
         };
         let (application, result) = &mut self.applications[id];

@@ -38,6 +38,8 @@ pub(crate) struct CallSetup {
     pub(crate) members: PeerSet,
     pub(crate) timeout: Duration,
     pub(crate) attempt_timeout: Duration,
+    /// The time that is added to both, beyond their usual limits.
+    pub(crate) patience: Duration,
     pub(crate) is_healed: bool,
 }
 
@@ -68,11 +70,12 @@ impl SimulatedApplication {
             Rc::new(ClientCore::new(runtime, self.protocol, TypeShapes::default(), list.clone(), Some(list)))
         });
         let core = Rc::get_mut(client).expect("the former call has ended");
-        core.attempt_timeout = setup.attempt_timeout.min(ATTEMPT_TIMEOUT);
-        core.timeout = setup.timeout;
-        if !S::is_idempotent(&request) {
-            core.timeout = setup.timeout.min(setup.attempt_timeout.times(ATTEMPTS_PER_CALL));
-        }
+        let timeout = match S::is_idempotent(&request) {
+            true => setup.timeout,
+            false => setup.timeout.min(setup.attempt_timeout.times(ATTEMPTS_PER_CALL)),
+        };
+        core.timeout = timeout + setup.patience;
+        core.attempt_timeout = setup.attempt_timeout.min(ATTEMPT_TIMEOUT) + setup.patience;
         let usable = core.servers().and(setup.servers);
         let first = if usable.contains(setup.first) { Some(setup.first) } else { usable.iter().next() };
         // After the faults, the client itself has to leave a node that is permanently down. A removed one may still

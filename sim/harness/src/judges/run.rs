@@ -251,6 +251,10 @@ impl LogJudge {
         self.log.impaired = nodes;
     }
 
+    pub(crate) fn keep_only_deadlines(&mut self) {
+        self.rules.retain(|(_, rule, _)| rule.deadline().is_some());
+    }
+
     pub(crate) fn waive_deadlines(&mut self) {
         self.waives_deadlines = true;
     }
