@@ -21,7 +21,6 @@ use crate::scene::{Scene, Violation};
 use crate::schedule::{Network, Schedule};
 use crate::timers::NEVER;
 use crate::trace::{fate, stop};
-use crate::world::health::LinkHealth;
 use intercept::{Interception, Interceptor};
 use link::{Delivery, Link, LinkDecision, damage};
 use seedfast_boundary::{Buffer, GroupId, Kind, NodeId, PeerSet};
@@ -379,22 +378,6 @@ impl NetworkModel {
     /// Whether a directed link is cut or clogged at this moment.
     pub(crate) fn is_blocked(&self, from: usize, to: usize, now: u64) -> bool {
         self.is_cut(from, to, now) || self.links[self.link(from, to)].is_clogged()
-    }
-
-    pub(crate) fn health(&self, from: usize, to: usize, faults: &FaultTable) -> LinkHealth {
-        let condition = faults.link_condition(from, to, self.node_count, self.settings);
-        let network = condition.network;
-        if condition.cut || condition.clogged || condition.flapping {
-            LinkHealth::Blocked
-        } else if network != self.settings
-            || network.loss | network.tail | network.corruption != 0
-            || self.links[self.link(from, to)].is_faulty()
-            || !self.starved.is_empty()
-        {
-            LinkHealth::Unreliable
-        } else {
-            LinkHealth::Healthy
-        }
     }
 
     /// Makes the links behave as the active faults require, and releases in order what they no longer hold.

@@ -12,7 +12,6 @@ use crate::host::ProcessHost;
 use crate::schedule::Fault;
 use crate::strike::PlannedStrike;
 use crate::strike::operator::OperatorWork;
-use crate::world::health::LinkHealth;
 use seedfast_boundary::{
     DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
 };
@@ -157,9 +156,6 @@ pub trait Scene {
     fn link_latency(&self, _from: NodeId, _to: NodeId) -> u64 {
         0
     }
-
-    /// Reports that the health of some links may have changed. `_health` returns that of the link from one node to another.
-    fn links_changed(&mut self, _health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {}
 
     /// Whether the heal and quiet stretches undo the offsets and steps of wall clocks.
     fn undoes_clock_steps(&self) -> bool {

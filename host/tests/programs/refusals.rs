@@ -54,6 +54,20 @@ fn a_panic_fails_the_run_unless_panics_are_allowed() {
 }
 
 #[test]
+fn a_declared_panic_takes_its_course_and_another_fails_the_run() {
+    fn main() {
+        if std::fs::File::create_new("seen").is_ok() {
+            panic!("lease {} has expired", 7);
+        }
+        println!("restarted");
+    }
+    let declaring = |kind| calm().clients("a", 1, main).allow_panic("a", kind);
+    assert_eq!(run(&declaring("panic: lease # has expired at refusals.rs"), 1).printed(), ["restarted"]);
+    let failure = run(&declaring("panic: another at refusals.rs"), 1).failure();
+    assert!(failure.starts_with("panic: a-0: lease 7 has expired"), "{failure}");
+}
+
+#[test]
 fn programs_that_never_succeed_are_reported() {
     let failure = run(&calm().programs("a", 1, || std::fs::read("missing").map(drop)), 1).failure();
     assert_eq!(failure, "crash loop: a-0: failed 5 times after all faults had ended, last with status 1");

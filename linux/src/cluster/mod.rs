@@ -115,6 +115,8 @@ pub struct Cluster {
     pub(crate) root_certificates: String,
     pub(crate) executables: spec::executables::ExecutableSettings,
     pub(crate) allows_panics: bool,
+    /// The programs that panic on purpose, each with one kind of failure.
+    declared_panics: Vec<(String, String)>,
     pub(crate) syncs_names: bool,
     pub(crate) crashes: plan::crashes::CrashSettings,
     disks: spec::disks::DiskSettings,
@@ -184,6 +186,7 @@ impl Cluster {
                 spin_limit: Duration::from_secs(5),
             },
             allows_panics: false,
+            declared_panics: Vec::new(),
             syncs_names: false,
             crashes: Default::default(),
             disks: Default::default(),
@@ -412,6 +415,19 @@ impl Cluster {
     pub fn allow_panics(mut self) -> Self {
         self.allows_panics = true;
         self.changed()
+    }
+
+    /// Declares that a program panics, aborts or fails an assertion on purpose, as when its lease has expired. A panic of
+    /// exactly this kind takes its course, and the run continues. A report prints the call for its failure.
+    pub fn allow_panic(mut self, program: &str, kind: &str) -> Self {
+        self.declared_panics.push((program.to_owned(), kind.to_owned()));
+        self.changed()
+    }
+
+    /// Returns the kinds of the panics that a program has declared.
+    fn declared_panics_of(&self, program: &ProgramSpec) -> Vec<String> {
+        let declared = self.declared_panics.iter().filter(|(name, _)| name == program.name);
+        declared.map(|(_, kind)| kind.clone()).collect()
     }
 
     /// Lets a sync of any file make all earlier changes of names durable, as ext4 does. By default only a sync of their

@@ -25,6 +25,10 @@ fn a_first_failure_is_judged_by_its_role_and_its_last_lines() {
         ("server", "fatal error: no configuration", 2, "failed-exit"),
         ("server", r"thread 'main' panicked at connection.rs:1:2:\nEOF mark lost", 101, "crash"),
         ("server", &format!("{TRACE}OSError: odd"), 1, "exception"),
+        ("server", &format!("{TRACE}AssertionError: negative"), 1, "crash"),
+        ("server", "Exception in thread main java.lang.AssertionError", 1, "crash"),
+        ("server", r"AssertionError [ERR_ASSERTION]: negative\n\nNode.js v20.0.0", 1, "crash"),
+        ("server", "PHP Fatal error:  Uncaught AssertionError: negative", 255, "crash"),
         ("server", &format!("{TRACE}KeyError: 1"), 0, "exception"),
         ("server", &format!(r"{TRACE}KeyError: 1\nDuring handling of the above exception"), 0, ""),
         ("client", "AssertionError: lost", 1, "assertion"),
@@ -70,6 +74,27 @@ fn an_exception_that_reports_a_failed_call_is_no_mistake() {
 }
 
 #[test]
+fn an_exit_right_after_a_failed_call_is_only_a_note() {
+    const TRACE: &str = r"Traceback (most recent call last):\n  File a\n";
+    let scratch = Scratch::new("evidence-noted");
+    scratch.put("it.sh", "[ -e seen ] && exec sleep 2; : >seen; : 2>/dev/null <>/dev/tcp/127.0.0.1/1; printf \"$E\\n\"; exit $S");
+    for (role, error, status, expected) in [
+        ("server", r"thread 'main' panicked at a.rs:1:2:\nno database", 101, ""),
+        ("server", &*format!("{TRACE}OSError: no database"), 1, ""),
+        ("client", &format!("{TRACE}AssertionError: no database"), 1, ""),
+        ("server", &format!("{TRACE}NameError: no database"), 1, "exception"),
+    ] {
+        let text = format!(
+            "faults = []\nallow_warnings = ['no-connection']\nclient.waits.command = 'sleep 3'
+            {role}.it = {{ command = 'bash it.sh', files = 'it.sh', env = {{ E = '''{error}''', S = {status} }} }}"
+        );
+        assert_eq!(result(&scratch, &text), expected, "{text}");
+        let json = in_directory(&scratch, &format!("{RUN} --seeds 0..1 --json")).json();
+        assert!(json["notes"].to_string().contains("no database"), "{json}");
+    }
+}
+
+#[test]
 fn only_a_failed_call_excuses_an_exit_whatever_its_message() {
     const REFUSED: &str = ": 2>/dev/null <>/dev/tcp/store/1";
     const OPEN: &str = "exec 3<>/dev/tcp/store/7000";
@@ -92,6 +117,7 @@ fn only_a_failed_call_excuses_an_exit_whatever_its_message() {
     let errors = [
         ("server", rust, 101),
         ("server", r"panic: WORDS\n\ngoroutine 1 [running]:", 2),
+        ("server", r"Traceback (most recent call last):\n  File a\nAssertionError: WORDS", 1),
         ("client", "AssertionError: WORDS", 1),
     ];
     for (calls, has_failed) in [

@@ -144,7 +144,6 @@ impl World {
             | StrikeEffect::Reset { .. }
             | StrikeEffect::SlowThreads { .. } => self.execute_fault(number, strike.into(), scene),
         }
-        self.report_links(scene);
     }
 
     fn begin_link_faults(&mut self, number: u32, faults: Vec<Fault>) {

@@ -47,7 +47,6 @@ impl World {
             frame_limit: self.network.frame_limit(),
         };
         scene.lifecycle(self.cx.instant(), id, incarnation, true);
-        self.report_links(scene);
         self.cx.status.scene_changed();
         if self.triggers.is_watching() {
             self.watch_event(n, EventClass::Start, None);

@@ -7,6 +7,7 @@ use super::{Kernel, ProgramDriver, ReadySign};
 use seedfast_boundary::{ObservationKind, Outbox};
 use seedfast_languages::RuntimeErrors;
 use seedfast_sim::{FailureRecord, NOTICE, VIOLATION};
+use std::collections::VecDeque;
 use std::fmt;
 use std::io::Write;
 
@@ -56,8 +57,8 @@ pub(super) struct NodeConsole {
     /// The standard input of the latest program that had a driver.
     pub(super) input: Option<InputPipe>,
     pub(super) errors: RuntimeErrors,
-    /// The first failure that this incarnation has reported. The trace has only its invariant and its description.
-    pub(super) failure: Option<FailureRecord>,
+    /// The reported failures that the scene has not taken yet. The trace has only their invariants and descriptions.
+    pub(super) failures: VecDeque<FailureRecord>,
 }
 
 impl NodeConsole {
@@ -132,8 +133,9 @@ impl Kernel {
                     *awaits_setup && !String::from_utf8_lossy(line).contains("\"antithesis_setup\"");
             }
             if self.caller.process.space.has_own_runtime() {
-                let excuse = || self.network.excuse(&self.caller, &self.progress);
-                watch_line(errors, self.caller.process.id(), self.caller.now(), line, &excuse);
+                let follows_failed_call =
+                    || self.network.follows_failed_call(&self.caller, self.progress.has_faults());
+                watch_line(errors, self.caller.process.id(), self.caller.now(), line, &follows_failed_call);
             }
         };
         let driver =
@@ -186,12 +188,12 @@ impl Kernel {
         self.out.observe(VIOLATION, |to| {
             write!(to, "{}\n{what}", identity.invariant).expect("a vector takes all bytes")
         });
-        self.console.failure.get_or_insert(failure);
+        self.console.failures.push_back(failure);
     }
 
     /// Returns the record that belongs to an observation of the kind [`VIOLATION`].
     pub fn take_failure(&mut self) -> Option<FailureRecord> {
-        self.console.failure.take()
+        self.console.failures.pop_front()
     }
 }
 

@@ -26,6 +26,7 @@ mod calls;
 mod compiler;
 mod console;
 mod crash_points;
+mod crashes;
 mod credentials;
 mod descriptors;
 pub mod diagnosis;

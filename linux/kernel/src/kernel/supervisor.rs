@@ -1,13 +1,12 @@
-//! Starts a node's program, restarts it as systemd or Kubernetes would, and reports what ends it.
+//! Starts a node's program, restarts it as systemd or Kubernetes would, and reports its exits.
 
 use super::CallStop::{self, Ended};
 use super::operator::FailureCount;
-use super::{CallResult, Kernel, ProgramRole, SystemCall, pseudo};
+use super::{CallResult, Kernel, ProgramRole};
 use crate::kernel::base::MILLI;
 use crate::platform::{PANICKED, ProgramMain};
 use seedfast_sim::{
-    AimedCrash, FailureRecord, Fault, Formatted, KernelNotice, KillCause, Loss, ProgramFault, QuotedLine,
-    SIGNAL_NAMES, Violation, received_fault,
+    AimedCrash, Fault, Formatted, KernelNotice, KillCause, Loss, ProgramFault, received_fault,
 };
 
 /// The interval in which a program that waits for the heal checks for it.
@@ -46,6 +45,8 @@ pub(super) struct Supervisor {
     has_prepared: bool,
     /// Whether an executable that should serve has ended by itself, with success.
     pub(super) has_server_quit: bool,
+    /// Whether a panic of the running program was reported, and has taken its course.
+    pub(super) has_panicked: bool,
     pub(super) start_at: Option<u64>,
     /// When the driver of the program needs a turn.
     pub(super) drive_at: Option<u64>,
@@ -71,19 +72,6 @@ impl Supervisor {
     }
 }
 
-fn signal_name(signal: i32) -> String {
-    format!("SIG{}", SIGNAL_NAMES.split(' ').nth(signal as usize - 1).unwrap_or_default())
-}
-
-fn crash_cause(signal: i32) -> &'static str {
-    match signal {
-        libc::SIGABRT => "the program aborted",
-        libc::SIGBUS => "an access to a mapping beyond the end of its file (SIGBUS)",
-        libc::SIGSEGV => "a segmentation fault or a stack overflow",
-        _ => "an illegal instruction",
-    }
-}
-
 impl Kernel {
     /// Begins an incarnation. The connections and the page cache are still there, unless the power was lost.
     pub(super) fn boot(&mut self) {
@@ -96,7 +84,7 @@ impl Kernel {
         self.supervisor =
             Supervisor { next_crash: self.supervisor.next_crash, warm_up_ends, ..Supervisor::default() };
         // A crash may have dropped the report of this node.
-        self.console.failure = None;
+        self.console.failures.clear();
         self.sockets().reset_connections();
         self.mount(false);
         self.note_end();
@@ -307,6 +295,7 @@ impl Kernel {
             self.supervisor.next_crash = self.supervisor.next_crash.or(self.supervisor.crash);
         }
         let has_met_disk_error = self.files.has_met_disk_error();
+        let may_panic = self.cluster.supervision.allows_panics || self.supervisor.has_panicked;
         self.end_program(status != 0 || was_asked);
         self.notice(KernelNotice::Exited(status));
         if !was_asked && !was_preparing {
@@ -314,10 +303,11 @@ impl Kernel {
         }
         let has_quit = status == 0 && !was_asked && !was_preparing && !was_function;
         let has_failed = status != 0 || (has_quit && self.restart_after_fault(has_met_disk_error));
-        if status == PANICKED && was_function && !self.cluster.supervision.allows_panics {
+        if status == PANICKED && was_function && !may_panic {
             // The program has a panic hook of its own.
             self.violate("panic", "its main thread panicked");
-        } else if has_detached {
+        }
+        if has_detached {
             self.violate(
                 "ready",
                 "went into the background; give it the option that keeps it in the foreground",
@@ -385,115 +375,5 @@ impl Kernel {
             failures: self.supervisor.failures,
             ..Supervisor::default()
         };
-    }
-
-    pub(super) fn panic(
-        &mut self,
-        thread: usize,
-        message: [usize; 2],
-        path: [usize; 2],
-        line: usize,
-        column: usize,
-    ) -> CallResult {
-        let message = String::from_utf8_lossy(self.caller.bytes(message[0], message[1])?).into_owned();
-        let path = String::from_utf8_lossy(self.caller.bytes(path[0], path[1])?).into_owned();
-        let text = format!("{message} ({path}:{line})");
-        if self.cluster.supervision.allows_panics {
-            self.notice(format_args!("panicked: {text}"));
-            return Ok(0);
-        }
-        let mut failure = FailureRecord::new("panic", text);
-        failure.identity.set_panic(&message, &path, Some(column as u32));
-        // A backtrace is slow, so only a message that needs its column gets the function too.
-        if failure.identity.frames.len() > 1 {
-            failure.identity.frames.extend(self.top_functions(thread).into_iter().take(1));
-        }
-        self.end_program(false);
-        failure.values.push(message);
-        self.report(failure);
-        Err(Ended)
-    }
-
-    /// Reports a thread that was stopped by a signal of the real machine.
-    pub(super) fn stopped(&mut self, thread: usize, call: &SystemCall) -> CallStop {
-        let (invariant, what) = match (call.number, call.arguments[0] as i32) {
-            (pseudo::SPIN, _) => {
-                // The place of the failure is then a line of the script, and not one of its interpreter.
-                self.script_frames(thread);
-                ("spin", "a thread computes without a system call, so that no other thread can run")
-            }
-            (pseudo::REAL_CLOCK, _) => {
-                (Violation::NONDETERMINISM, "the real clock was read through the vDSO")
-            }
-            (_, libc::SIGABRT) if self.cluster.supervision.allows_panics => {
-                return self.kill(KillCause::Abort);
-            }
-            (_, signal) => ("crash", crash_cause(signal)),
-        };
-        self.progress.findings.is_tainted.set(true);
-        let mut failure = FailureRecord::new(invariant, what);
-        if invariant == "crash" {
-            failure.identity.rule = signal_name(call.arguments[0] as i32);
-        }
-        self.stop_at(thread, failure);
-        Ended
-    }
-
-    /// Reports a process of an executable that a fault or an abort ends.
-    pub(super) fn crashed(&mut self, signal: i32) -> CallStop {
-        if self.diagnosis.is_some() {
-            self.record_failure(self.caller.process.signals.caller);
-        }
-        let message = self.abort_message();
-        let after = message.as_ref().map(|message| format!(" after {message:?}")).unwrap_or_default();
-        let mut failure =
-            FailureRecord::new("crash", self.with_process_name(&format!("{}{after}", crash_cause(signal))));
-        failure.identity.rule = signal_name(signal);
-        failure.identity.error = message.clone().unwrap_or_default();
-        failure.lines.extend(message.map(|text| QuotedLine { node: self.setup.node, text }));
-        self.stop_at(self.caller.process.signals.caller, failure);
-        Ended
-    }
-
-    /// Reports a process that its runtime ends. The place of its last call would only be that of `exit`.
-    pub(super) fn crashed_in_runtime(&mut self, message: &str) -> CallStop {
-        let mut failure = FailureRecord::new("crash", self.with_process_name(message));
-        failure.identity.error = message.to_owned();
-        failure.values.push(message.to_owned());
-        self.end_program(false);
-        self.report(failure);
-        Ended
-    }
-
-    fn with_process_name(&mut self, what: &str) -> String {
-        let id = self.caller.process.id();
-        let path = self.caller.process.space.launch().arguments.first();
-        let name = path.and_then(|path| path.rsplit('/').next()).unwrap_or_default();
-        format!("{what} (process {id} `{name}`)")
-    }
-
-    pub(super) fn refuse(&mut self, thread: usize, call: &SystemCall, what: &str) {
-        let name = super::call_name(call.number);
-        let mut failure = FailureRecord::new(
-            "unsupported",
-            format!("asked for {what} that is not simulated (in `{name}`)"),
-        );
-        failure.identity.rule = name.to_string();
-        self.stop_at(thread, failure);
-    }
-
-    fn stop_at(&mut self, thread: usize, mut failure: FailureRecord) {
-        if self.console.failure.is_none() {
-            failure.remark = self.place_of(thread).map(|place| format!(", {place}")).unwrap_or_default();
-            if failure.identity.invariant == "crash" && failure.identity.error.is_empty() {
-                self.script_frames(thread);
-            }
-            // Real time decides where the watchdog stops a thread that spins.
-            if failure.identity.invariant != "spin" {
-                failure.identity.frames = self.top_functions(thread);
-            }
-        }
-        self.end_program(false);
-        self.report(failure);
     }
 }

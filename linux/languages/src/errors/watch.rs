@@ -3,9 +3,9 @@
 //! Go and Rust end a process that has panicked with an ordinary status, and so do Python, Java and Node after an
 //! exception. Only the text distinguishes that from an orderly failure. A text alone is never a crash, because programs
 //! also log the errors that they have handled: the process that printed it has to fail too. Nor does a message excuse
-//! anything: only the kernel knows whether a call has failed, or a peer is silent.
+//! anything: only the kernel knows whether a call has failed.
 
-use super::words::exception_class;
+use super::words::{exception_class, is_assertion};
 use crate::{LANGUAGES, Language, words_of_all};
 
 /// Maximum time from an error's text to the exit that it explains, in nanoseconds.
@@ -43,31 +43,17 @@ pub(crate) enum ErrorSign {
     Recovered,
 }
 
-/// What may have caused an error, in ascending order of certainty.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ErrorExcuse {
-    None,
-    /// A fault has silenced one connection, and others have delivered data since. That excuses only a panic, because an
-    /// assertion is more likely about that data.
-    SilentPeer,
-    /// No other connection has delivered data since.
-    NoData,
-    FailedCall,
-}
-
-impl ErrorExcuse {
-    fn covers_any_error(self) -> bool {
-        self >= ErrorExcuse::NoData
-    }
-}
-
 /// The circumstances in which a process exits with a failure.
 #[derive(Clone, Copy)]
 pub struct FailedExit {
     pub status: i32,
     pub is_of_server: bool,
+    /// Whether the process belongs to a setup or to an operator's command, and not to the node's program.
+    pub is_auxiliary: bool,
     pub follows_disk_error: bool,
-    pub excuse: ErrorExcuse,
+    pub follows_failed_call: bool,
+    /// Whether a panic or a failed assertion is at most a warning.
+    pub is_tolerated: bool,
     /// Whether a crash only ends its process.
     pub allows_crashes: bool,
 }
@@ -79,7 +65,7 @@ struct RuntimeError {
     message: String,
     /// Whether the message follows on the next line that is not indented.
     is_incomplete: bool,
-    excuse: ErrorExcuse,
+    follows_failed_call: bool,
 }
 
 impl RuntimeError {
@@ -94,8 +80,6 @@ pub struct RuntimeErrors {
     latest: Option<RuntimeError>,
     /// The process of which a thread has panicked over an I/O error. `join` and poisoned locks pass that panic on.
     failing_process: Option<i32>,
-    /// The process of which a thread has failed a check of its runtime, and may have passed that panic on.
-    mistaken_process: Option<i32>,
     /// Whether a failed call explains the latest failed exit of a process.
     pub is_exit_excused: bool,
     /// When a process has last ended with an excused error. A shell that wraps it passes its status on.
@@ -104,15 +88,17 @@ pub struct RuntimeErrors {
     pub has_damage: bool,
     /// The number of processes that an exception has ended.
     pub uncaught: u64,
-    /// The first of those exceptions that no error of the disk preceded.
+    /// The first of those exceptions that no failed call or fault of the disk preceded.
     pub first_uncaught: Option<String>,
+    /// The first of the others.
+    pub first_excused: Option<String>,
     /// The first exception that points to a mistake, whether or not its process went on.
     pub first_mistake: Option<String>,
 }
 
 impl RuntimeErrors {
     /// Examines a line that a process has printed at the time `now`, and that is not indented.
-    pub fn line(&mut self, process: i32, now: u64, line: &str, excuse: &dyn Fn() -> ErrorExcuse) {
+    pub fn line(&mut self, process: i32, now: u64, line: &str, follows_failed_call: &dyn Fn() -> bool) {
         let class = exception_class(line);
         let sign = LANGUAGES.iter().find_map(|language| (language.errors.sign)(line));
         let is_among = |list: fn(&Language) -> &'static str| {
@@ -122,7 +108,7 @@ impl RuntimeErrors {
             is_among(|language| language.errors.reporting_classes) || sign == Some(ErrorSign::Recovered);
         let is_mistake = is_among(|language| language.errors.mistakes)
             || matches!(sign, Some(ErrorSign::Mistake | ErrorSign::Recovered));
-        if is_mistake && !(may_report_call && excuse().covers_any_error()) {
+        if is_mistake && !(may_report_call && follows_failed_call()) {
             self.note_mistake(line);
         }
         if let (Some(ErrorSign::Handled), Some(handled)) = (sign, &self.latest) {
@@ -134,7 +120,7 @@ impl RuntimeErrors {
         let (severity, message, is_incomplete) = match sign {
             Some(ErrorSign::Message(severity)) => (severity, line, false),
             Some(ErrorSign::Unhandled(severity)) => {
-                if severity != ErrorSeverity::Exception || !excuse().covers_any_error() {
+                if severity != ErrorSeverity::Exception || !follows_failed_call() {
                     self.note_mistake(line);
                 }
                 (severity, line, false)
@@ -150,24 +136,21 @@ impl RuntimeErrors {
             at: now,
             message: message.to_owned(),
             is_incomplete,
-            excuse: excuse(),
+            follows_failed_call: follows_failed_call(),
         });
         // Before Rust 1.73, the message of a panic is in its first line.
         self.revise_excuse(line);
     }
 
-    /// Withdraws the excuse of a panic if the runtime has raised it, as for an index out of range, or an earlier one.
-    /// Returns what is left.
-    fn revise_excuse(&mut self, line: &str) -> ErrorExcuse {
-        let Some(error) = &mut self.latest else { return ErrorExcuse::None };
+    /// Withdraws the excuse of a panic if the runtime has raised it, as for an index out of range. Returns whether the
+    /// panic is still excused.
+    fn revise_excuse(&mut self, line: &str) -> bool {
+        let Some(error) = &mut self.latest else { return false };
         if confirm(&error.message, line).is_some() {
-            error.excuse = ErrorExcuse::None;
+            error.follows_failed_call = false;
             self.failing_process.take_if(|process| *process == error.process);
-            self.mistaken_process = Some(error.process);
-        } else if self.mistaken_process == Some(error.process) && error.excuse != ErrorExcuse::FailedCall {
-            error.excuse = ErrorExcuse::None;
         }
-        error.excuse
+        error.follows_failed_call
     }
 
     /// Returns whether a line belongs to the error that its process is printing.
@@ -183,11 +166,9 @@ impl RuntimeErrors {
                 // It has ended a thread, so nothing has handled it.
                 error.message = format!("{} {line}", error.message);
                 let message = error.message.clone();
-                let excuse = self.revise_excuse(line);
-                if excuse != ErrorExcuse::None {
+                if self.revise_excuse(line) {
                     self.failing_process = Some(process);
-                }
-                if !excuse.covers_any_error() {
+                } else {
                     self.note_mistake(&message);
                 }
             }
@@ -195,7 +176,7 @@ impl RuntimeErrors {
             && let Some(severity) = confirm(&error.message, line)
         {
             error.severity = severity;
-            if severity != ErrorSeverity::Exception && !error.excuse.covers_any_error() {
+            if severity != ErrorSeverity::Exception && !error.follows_failed_call {
                 let message = error.message.clone();
                 self.note_mistake(&message);
             }
@@ -212,11 +193,16 @@ impl RuntimeErrors {
         }
     }
 
+    /// Discards the errors with this line from those that cause warnings.
+    pub fn withdraw(&mut self, line: &str) {
+        self.first_uncaught.take_if(|message| message.contains(line));
+        self.first_mistake.take_if(|message| message.contains(line));
+    }
+
     /// Discards the error of a program that has ended, because its next start has the same process ids.
     pub fn discard_latest(&mut self) {
         self.latest = None;
         self.failing_process = None;
-        self.mistaken_process = None;
         self.excused_at = None;
     }
 
@@ -227,36 +213,37 @@ impl RuntimeErrors {
 
     /// Notes that a process exits with a failure. Returns the message of its runtime if that is a crash.
     pub fn fatal_error(&mut self, process: i32, now: u64, exit: FailedExit) -> Option<String> {
-        self.is_exit_excused =
-            exit.excuse.covers_any_error() || self.excused_at.is_some_and(|at| now <= at + LONGEST_SHUTDOWN);
-        let RuntimeError { severity, message, excuse, .. } =
+        let is_passed_on = self.excused_at.is_some_and(|at| now <= at + LONGEST_SHUTDOWN);
+        self.is_exit_excused = exit.follows_failed_call || exit.is_tolerated || is_passed_on;
+        let RuntimeError { severity, message, follows_failed_call, .. } =
             self.latest.take_if(|error| error.is_recent(process, now))?;
         // What a runtime does while it shuts down is not the cause of its error.
-        self.is_exit_excused = excuse.covers_any_error();
+        self.is_exit_excused = follows_failed_call || exit.is_tolerated;
         self.excused_at = self.is_exit_excused.then_some(now);
+        // A panic or an exception is also how a server stops that has lost its database or cannot write its log.
+        let is_excused = follows_failed_call
+            || exit.follows_disk_error
+            || self.has_damage
+            || (severity != ErrorSeverity::Exception && self.failing_process == Some(process));
+        // The scene judges the assertions of clients, which may give up in other ways.
+        let is_judged = exit.is_of_server && !is_excused && !exit.is_tolerated;
         let is_crash = match severity {
             ErrorSeverity::Unconfirmed => return None,
-            ErrorSeverity::Exception => false,
-            // A panic is also how a client gives up, or a server that has lost its database or cannot write its log.
-            ErrorSeverity::Panic(status) => {
-                exit.status == status
-                    && exit.is_of_server
-                    && !exit.follows_disk_error
-                    && !self.has_damage
-                    && self.failing_process != Some(process)
-                    && excuse == ErrorExcuse::None
-            }
+            ErrorSeverity::Exception => is_judged && !exit.is_auxiliary && is_assertion(&message),
+            ErrorSeverity::Panic(status) => is_judged && exit.status == status,
             ErrorSeverity::Fatal => true,
             ErrorSeverity::FatalUnlessDiskFailed => !exit.follows_disk_error,
         };
+        // Some classes, such as `NameError`, report no failed call. They remain mistakes, as when they are only logged.
+        if severity != ErrorSeverity::Exception || !follows_failed_call || exit.follows_disk_error {
+            self.first_mistake.take_if(|mistake| *mistake == message);
+        }
         if is_crash && !exit.allows_crashes {
             return Some(message);
         }
         self.uncaught += 1;
-        self.first_mistake.take_if(|mistake| *mistake == message);
-        if !exit.follows_disk_error {
-            self.first_uncaught.get_or_insert(message);
-        }
+        let first = if is_excused { &mut self.first_excused } else { &mut self.first_uncaught };
+        first.get_or_insert(message);
         None
     }
 }

@@ -48,6 +48,14 @@ pub(super) fn is_io_error(message: &str) -> bool {
         && !words_of_all(|language| language.errors.naming_classes).any(|class| message.contains(class))
 }
 
+/// Whether a runtime reports a failed assertion in a line.
+pub fn is_assertion(line: &str) -> bool {
+    let line = line.to_ascii_lowercase();
+    ["assertionerror", "assertionfailederror", "assertion failed", "assertion `left"]
+        .iter()
+        .any(|mark| line.contains(mark))
+}
+
 /// Returns the class with which a line such as `java.io.IOException: closed` begins, without its package.
 pub(crate) fn exception_class(line: &str) -> Option<&str> {
     let class = line.split([':', ' ']).next()?.rsplit('.').next()?;

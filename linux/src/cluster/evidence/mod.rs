@@ -6,7 +6,7 @@ mod program;
 
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{Kernel, ProgramRole};
-use crate::platform::in_kernel;
+use crate::platform::{in_kernel, leave_nodes};
 use faults::FaultTimes;
 use program::ProgramWatch;
 use seedfast_campaign::duration::human;
@@ -113,6 +113,7 @@ impl ClusterWatch {
                         node,
                         program,
                         cluster.allows_panics,
+                        cluster.declared_panics_of(program),
                         !cluster.faults.book.rules.is_empty(),
                     )
                 })
@@ -157,6 +158,22 @@ impl ClusterWatch {
             work.end = at.saturating_sub(kernel.borrow().time_since_network_use()).max(work.start);
         }
         node.notice(at, notice, at < self.faults.first, kernel.borrow().runtime_errors())
+    }
+
+    /// Counts a failure if its program has declared it, and returns whether it has.
+    pub(crate) fn accept_declared(
+        &mut self,
+        failure: &FailureRecord,
+        kernels: &[Rc<RefCell<Kernel>>],
+    ) -> bool {
+        let Some(node) = failure.node.map(usize::from) else { return false };
+        // A kind is masked with the secrets of the simulator's statics.
+        leave_nodes();
+        let is_declared = self.nodes[node].accept_declared(failure);
+        if is_declared {
+            failure.lines.iter().for_each(|line| kernels[node].borrow_mut().withdraw_error(&line.text));
+        }
+        is_declared
     }
 
     pub(crate) fn has_started(&self, node: u8) -> bool {
@@ -212,6 +229,7 @@ impl ClusterWatch {
             let subject = evidence.of(&node.subject());
             node.report(kernel.runtime_errors(), subject);
             node.report_connections(kernel.network_use(), has_listener, hosts, subject);
+            node.note_excused(kernel.runtime_errors(), evidence);
         }
         // Servers may load each other, but then something has to judge them. A function can do that with its assertions.
         let is_load = |node: &ProgramWatch| node.is_client() || is_judged || !node.program.is_executable;

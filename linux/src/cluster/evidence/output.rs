@@ -1,8 +1,8 @@
 //! The last lines of a program, and the part of them that explains its failure.
 
-use seedfast_languages::PrintedError;
 use seedfast_languages::suites::failed_tests::failed_tests;
 use seedfast_languages::suites::results::begins_failure;
+use seedfast_languages::{PrintedError, is_assertion};
 use seedfast_sim::FailureRecord;
 
 /// The number of bytes that are kept at least: of a test, and of another program.
@@ -26,13 +26,6 @@ pub(super) struct OutputTail {
     recent: usize,
     /// True time of the last line, in nanoseconds.
     last_at: u64,
-}
-
-fn is_assertion(line: &str) -> bool {
-    let line = line.to_ascii_lowercase();
-    ["assertionerror", "assertionfailederror", "assertion failed", "assertion `left"]
-        .iter()
-        .any(|mark| line.contains(mark))
 }
 
 /// Whether a line may show the values of a failed assertion.

@@ -4,9 +4,10 @@ use super::output::OutputTail;
 use crate::cluster::ProgramSpec;
 use crate::kernel::{NetworkUse, ProgramRole, ReadySign};
 use crate::platform::ProgramMain;
+use seedfast_campaign::{add_note, panic_kind};
 use seedfast_languages::suites::results::RunnerResults;
 use seedfast_languages::{PrintedError, RuntimeErrors};
-use seedfast_sim::evidence::{Doubt, SubjectEvidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
 use seedfast_sim::{FailureRecord, KernelNotice, KillCause, Nanos, QuotedLine};
 use std::ops::Range;
 
@@ -56,6 +57,15 @@ struct FailedExits {
     setup: Option<Result<(), String>>,
 }
 
+/// The panics that a program has declared.
+#[derive(Default)]
+struct DeclaredPanics {
+    kinds: Vec<String>,
+    count: u64,
+    /// Whether one has occurred since the program's start, and so explains its end.
+    is_recent: bool,
+}
+
 /// The responses of plain HTTP that a program has read.
 #[derive(Default)]
 struct HttpResults {
@@ -75,6 +85,7 @@ pub(super) struct ProgramWatch {
     /// The true times of its first start and of the end of its work.
     pub(super) work: Option<Range<Nanos>>,
     failures: FailedExits,
+    declared: DeclaredPanics,
     runner: RunnerResults,
     http: HttpResults,
     /// The first line about a command that does not exist.
@@ -95,7 +106,13 @@ fn is_missing_command(line: &str) -> bool {
 }
 
 impl ProgramWatch {
-    pub(super) fn new(node: u8, spec: &ProgramSpec, allows_panics: bool, has_rules: bool) -> Self {
+    pub(super) fn new(
+        node: u8,
+        spec: &ProgramSpec,
+        allows_panics: bool,
+        declared_panics: Vec<String>,
+        has_rules: bool,
+    ) -> Self {
         let is_executable = matches!(spec.main, ProgramMain::Executable(_));
         let is_driven = matches!(spec.ready, Some(ReadySign::Driver));
         ProgramWatch {
@@ -115,6 +132,7 @@ impl ProgramWatch {
             output: OutputTail::default(),
             work: None,
             failures: FailedExits::default(),
+            declared: DeclaredPanics { kinds: declared_panics, ..DeclaredPanics::default() },
             runner: RunnerResults::default(),
             http: HttpResults::default(),
             missing: None,
@@ -171,6 +189,7 @@ impl ProgramWatch {
             }
             KernelNotice::Started | KernelNotice::SetupStarted => {
                 self.output.clear();
+                self.declared.is_recent = false;
                 self.http.is_server_failing = false;
                 if self.phase != ProgramPhase::Audit {
                     self.phase = if notice == KernelNotice::Started {
@@ -237,14 +256,15 @@ impl ProgramWatch {
             return tests;
         }
         // A client may assert that a request succeeds, and rely on its restart if a fault prevents that.
-        let has_met_fault = ENDS_BY_FAULTS.contains(&end)
+        let has_cause = ENDS_BY_FAULTS.contains(&end)
+            || self.declared.is_recent
             || (self.http.is_server_failing && !is_calm)
             || (matches!(end, KernelNotice::Exited(_)) && errors.is_exit_excused);
         // A program that runs after the heal may assert what only becomes true in a later attempt.
         if role == ProgramRole::Client
             && is_executable
             && !allows_panics
-            && !has_met_fault
+            && !has_cause
             && let Some(line) = self.output.failed_assertion()
         {
             let mut failure = failed(
@@ -261,11 +281,20 @@ impl ProgramWatch {
             self.failures.first_line = self.output.last_message().map(str::to_owned);
         }
         let is_server = role == ProgramRole::Server && self.phase == ProgramPhase::Main;
-        let is_explained = (is_server && !is_calm) || has_met_fault;
+        let is_explained = (is_server && !is_calm) || has_cause;
         if !is_explained && !allows_panics {
             self.failures.unexplained.get_or_insert_with(described);
         }
         Vec::new()
+    }
+
+    /// Counts a failure if the program has declared it, and returns whether it has.
+    pub(super) fn accept_declared(&mut self, failure: &FailureRecord) -> bool {
+        let is_declared =
+            panic_kind(&failure.identity).is_some_and(|kind| self.declared.kinds.contains(&kind));
+        self.declared.count += u64::from(is_declared);
+        self.declared.is_recent |= is_declared;
+        is_declared
     }
 
     /// Adds what the program has printed to a failure that its kernel has reported.
@@ -318,6 +347,7 @@ impl ProgramWatch {
             ),
             ("passed tests", self.runner.passed),
             ("failed exits", self.failures.count),
+            ("intended panics", self.declared.count),
             ("uncaught exceptions", errors.uncaught),
             ("HTTP successes", self.http.successes),
             ("HTTP errors", self.http.errors),
@@ -347,17 +377,30 @@ impl ProgramWatch {
         }
     }
 
+    fn expects_exceptions(&self) -> bool {
+        // A test may provoke exceptions, and its runner has judged them.
+        self.program.allows_panics || self.program.is_suite || self.runner.summary.is_some()
+    }
+
+    /// Adds a note if an exception has ended a process right after a failed call.
+    pub(super) fn note_excused(&self, errors: &RuntimeErrors, evidence: &mut Evidence) {
+        if let Some(message) = errors.first_excused.as_ref().filter(|_| !self.expects_exceptions()) {
+            let text = format!("exited after a failed call or a disk fault, which is no failure: {message}");
+            add_note(evidence, &self.subject(), &text);
+        }
+    }
+
     fn report_failures(&self, errors: &RuntimeErrors, to: &mut SubjectEvidence) {
         let mut warn = |kind, example: Option<&String>, what: &str, remedy: &str| {
             if let Some(example) = example {
                 to.warn(kind, Doubt::new(what, remedy).with_example(example));
             }
         };
-        // A test may provoke exceptions, and its runner has judged them.
-        let expects_exceptions =
-            self.program.allows_panics || self.program.is_suite || self.runner.summary.is_some();
-        let exception =
-            errors.first_uncaught.as_ref().or(errors.first_mistake.as_ref()).filter(|_| !expects_exceptions);
+        let exception = errors
+            .first_uncaught
+            .as_ref()
+            .or(errors.first_mistake.as_ref())
+            .filter(|_| !self.expects_exceptions());
         let what = match errors.first_uncaught {
             Some(_) => "an uncaught exception ended a process",
             None => "printed an exception that points to a mistake",

@@ -170,6 +170,10 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
             Ok(cluster.ends_when_line(line))
         })?,
         "settle" => cluster.settle(entry.duration()?),
+        "allow_panics" if entry.value.as_bool().is_none() => entry
+            .entries("allow_panics.PROGRAM.\"KIND\" = true, or a boolean")?
+            .into_iter()
+            .try_fold(cluster, declare_panics)?,
         "boot_once" | "strict_loopback" | "allow_panics" | "strict" if !entry.is_on()? => cluster,
         "boot_once" => cluster.boot_once(),
         "strict_loopback" => cluster.strict_loopback(),
@@ -254,6 +258,16 @@ fn known(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {
         KnownFailures::check(entry.key, pattern).map_err(|why| element.mistake(why))?;
         Ok(cluster.known(entry.key, pattern))
     })
+}
+
+fn declare_panics(mut cluster: Cluster, program: TomlEntry<'_>) -> ParseResult<Cluster> {
+    for kind in program.entries(&format!("allow_panics.{}.\"KIND\" = true", program.key))? {
+        if kind.is_on()? {
+            cluster = cluster.allow_panic(program.key, kind.key);
+            cluster.check_declared_panics().map_err(|why| kind.mistake(why))?;
+        }
+    }
+    Ok(cluster)
 }
 
 fn number(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {

@@ -24,6 +24,7 @@ use crate::kernel::{
     ClusterProgress, ClusterSettings, FileSettings, NodeSetup, ProgramRole, SupervisionRules,
 };
 use crate::platform::{FileContents, Launch, ProgramMain};
+use seedfast_campaign::is_panic_kind;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{Draws, MILLI};
 use seedfast_sim::scope::ExplorationScope;
@@ -92,8 +93,25 @@ impl Cluster {
         Ok(())
     }
 
+    pub(crate) fn check_declared_panics(&self) -> Result<(), String> {
+        for (name, kind) in &self.declared_panics {
+            if !self.programs.iter().any(|program| program.name == name) {
+                return Err(format!(
+                    "there is no program `{name}` that could panic; copy the line `if intended` of the report"
+                ));
+            }
+            if !is_panic_kind(kind) {
+                return Err(format!(
+                    "`{kind}` is not the kind of a panic; copy the line `if intended` of the report"
+                ));
+            }
+        }
+        Ok(())
+    }
+
     fn check(&self, plan: &Plan) -> Result<(), String> {
         self.check_names()?;
+        self.check_declared_panics()?;
         self.check_order()?;
         self.check_disks()?;
         self.check_actions()?;
@@ -241,7 +259,8 @@ impl Cluster {
             return Err("`boot_once` cannot be combined with `as_nodes_of`: remove one of them".into());
         }
         let ranges = self.ranges();
-        let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| ranges.contains_key(name));
+        let is_own = |name: &PlanKey| ranges.contains_key(name) || *name == PlanKey::ToleratesPanicsUntil;
+        let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| is_own(name));
         let with = |numbers| Plan::new(plan.schedule.clone(), numbers);
         let (programs, scene) =
             (self.program_scene(&with(own), seed, variant)?, outer.scenario.scene(&with(other), seed)?);
@@ -296,6 +315,7 @@ impl Cluster {
                 longest_backoff: (1_000 * MILLI).min(self.recovery_time() / 8),
                 overtime: variant.overtime,
                 allows_panics: self.allows_panics,
+                tolerates_panics_until: plan.get(&PlanKey::ToleratesPanicsUntil).unwrap_or_default(),
                 checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
                 allows_crash_loops: self.outer.is_some(),
                 growth: self.growth,

@@ -55,7 +55,8 @@ impl Cluster {
         let ranges = self.ranges();
         if let Some(name) = plan.workload.keys().find(|name| {
             !ranges.contains_key(*name)
-                && ![PlanKey::BootBeforeDamage, PlanKey::RecordTraffic].contains(name)
+                && ![PlanKey::BootBeforeDamage, PlanKey::RecordTraffic, PlanKey::ToleratesPanicsUntil]
+                    .contains(name)
                 && !PlanKey::CHECKPOINT_TIMES.contains(name)
                 && !self.is_suite_number(name)
         }) {

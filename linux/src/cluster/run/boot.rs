@@ -76,9 +76,8 @@ impl Cluster {
     pub(crate) fn calm_start_of(&self, plan: &Plan) -> Plan {
         let mut workload = self.calm_numbers();
         workload.retain(|name, _| *name != PlanKey::NamedTimeZone || plan.workload.contains_key(name));
-        workload.extend(
-            plan.workload.clone().into_iter().filter(|(name, _)| matches!(name, PlanKey::Instances(_))),
-        );
+        let is_kept = |name: &PlanKey| matches!(name, PlanKey::Instances(_) | PlanKey::ToleratesPanicsUntil);
+        workload.extend(plan.workload.clone().into_iter().filter(|(name, _)| is_kept(name)));
         let end = nanos(self.times.warm_up) + nanos(self.faults.duration) + self.settle_time();
         Plan::new(Schedule { faults: Vec::new(), end, ..plan.schedule.clone() }, workload)
     }

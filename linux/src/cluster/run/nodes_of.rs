@@ -4,13 +4,13 @@
 //! see several, and a device is a file.
 
 use crate::cluster::run::scene::ProgramScene;
-use crate::kernel::ProgramEvent;
+use crate::kernel::{ProgramEvent, VIOLATION};
 use crate::platform::leave_nodes;
 use seedfast_boundary::{DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Damage, DamageKind, FailureRecord, Formatted, LinkHealth, Progress,
-    Scenario, Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, Damage, DamageKind, FailureRecord, Formatted, Progress, Scenario,
+    Scene, Seen, Violation,
 };
 use std::collections::BTreeMap;
 
@@ -62,8 +62,12 @@ impl Scene for ProgramsAsNodes {
         self.programs.link_latency(from, to)
     }
 
-    fn links_changed(&mut self, health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {
-        self.programs.links_changed(health);
+    fn needs_time_of_turns(&self) -> bool {
+        self.programs.needs_time_of_turns()
+    }
+
+    fn before_turn(&mut self, at: Instant) {
+        self.programs.before_turn(at);
     }
 
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
@@ -96,6 +100,10 @@ impl Scene for ProgramsAsNodes {
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
         self.programs.observe(seen)?;
+        // A report that has not ended the run is that of a declared panic.
+        if seen.kind == VIOLATION {
+            return Ok(());
+        }
         if let Some(event) = ProgramEvent::of_line(seen.bytes).filter(|_| seen.kind == ObservationKind::LOG) {
             self.set_running(seen.at, seen.node, event == ProgramEvent::Started);
         }

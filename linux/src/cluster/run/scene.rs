@@ -29,8 +29,8 @@ use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
-    Damage, FailureRecord, Fault, FaultDescription, FaultExecutor, Formatted, LinkHealth, Nanos, Plan,
-    Progress, Scene, Seen, Violation,
+    Damage, FailureRecord, Fault, FaultDescription, FaultExecutor, Formatted, Nanos, Plan, Progress, Scene,
+    Seen, Violation,
 };
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -339,8 +339,12 @@ impl Scene for ProgramScene {
         self.steering.latencies.get(&(from.0, to.0)).copied().unwrap_or_default()
     }
 
-    fn links_changed(&mut self, health: &dyn Fn(NodeId, NodeId) -> LinkHealth) {
-        self.progress.links.update(self.kernels.len() as u8, health);
+    fn needs_time_of_turns(&self) -> bool {
+        self.settings.supervision.tolerates_panics_until > 0
+    }
+
+    fn before_turn(&mut self, at: Instant) {
+        self.progress.true_time.set(at.as_nanos());
     }
 
     fn postpone_heal(&mut self, at: Instant) -> Option<Instant> {
@@ -427,7 +431,7 @@ impl Scene for ProgramScene {
             VIOLATION => Vec::from_iter(self.reported_failure(seen)),
             _ => return Ok(()),
         };
-        self.conclude(failures)
+        self.conclude_unless_declared(failures)
     }
 
     fn progress(&self) -> Progress {

@@ -139,7 +139,10 @@ impl ProgramSpec {
             (main, _) => launch_of(main, &self.arguments),
         });
         NodeLifecycle {
-            policy: self.lifecycle.policy,
+            policy: SupervisionPolicy {
+                declares_panics: !cluster.declared_panics_of(self).is_empty(),
+                ..self.lifecycle.policy
+            },
             health_check: self.health_command().map(launch),
             upgrade,
             commands: actions.chain(tests).collect(),

@@ -105,6 +105,9 @@ fn next_steps(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> V
     }
     if failure.repeats && failure.invariant != Violation::NONDETERMINISM {
         steps.push(("if known", kinds::known_line(failure.scenario, &failure.kind().name)));
+        let identity = failure.bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
+        let intended = identity.and_then(|identity| kinds::intended_line(failure.scenario, identity));
+        steps.extend(intended.map(|line| ("if intended", line)));
     }
     if is_at_request {
         return steps;

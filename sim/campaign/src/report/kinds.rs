@@ -5,11 +5,11 @@ use crate::base::secrets;
 use crate::base::text::{Paint, count};
 use crate::engine::campaign::{MOST_KINDS, Signature};
 use crate::engine::regressions::RegressionResult;
-use crate::run::failure_kind::FailureKind;
+use crate::run::failure_kind::{FailureKind, panic_kind};
 use crate::run::known::{KnownEntry, KnownTally, short_id};
 use crate::store::scenario_files;
 use seedfast_harness::inert;
-use seedfast_sim::{Outcome, Scenario, Violation};
+use seedfast_sim::{FailureIdentity, Outcome, Scenario, Violation};
 use std::fmt::Write as _;
 
 /// One row of the list.
@@ -112,10 +112,13 @@ pub(crate) fn of_run(scenario: &dyn Scenario, outcome: &Outcome) -> String {
         Some(reason) => format!("  known        {kind}  ({reason})\n"),
         None => format!("  if known     {}\n", known_line(scenario.name(), &kind.name)),
     };
+    let intended =
+        outcome.failures.first().and_then(|failure| intended_line(scenario.name(), &failure.identity));
     FailureKind::all(outcome)
         .iter()
         .filter(|kind| kind.invariant != Violation::NONDETERMINISM)
         .map(line)
+        .chain(intended.map(|line| format!("  if intended  {line}\n")))
         .collect()
 }
 
@@ -128,6 +131,17 @@ pub(crate) fn known_line(scenario: &str, kind: &str) -> String {
         true => format!("\"{reason}\" = \"^{}$\"  # in the table [known]", escape(kind)),
         false => format!(".known(\"{reason}\", \"^{}$\")", escape(kind)),
     })
+}
+
+/// Returns the line that declares a failure as intended, if it is a program's panic.
+pub(crate) fn intended_line(scenario: &str, identity: &FailureIdentity) -> Option<String> {
+    let is_toml = scenario_files::stem(scenario).is_some();
+    let program = &identity.program;
+    let kind = panic_kind(identity)?;
+    Some(pasteable(is_toml, &|escape| match is_toml {
+        true => format!("allow_panics.{program}.\"{}\" = true  # above the first table", escape(&kind)),
+        false => format!(".allow_panic(\"{program}\", \"{}\")", escape(&kind)),
+    }))
 }
 
 /// Escapes the contents of a string literal.

@@ -38,6 +38,21 @@ pub fn is_same_kind(one: &FailureRecord, other: &FailureRecord) -> bool {
     FailureKind::of_identity(&one.identity).includes(other)
 }
 
+/// Returns the kind by which a program of a cluster declares this failure, if it is one that can be intended: a panic,
+/// an abort or a failed assertion. It lacks the name of the program.
+pub fn panic_kind(identity: &FailureIdentity) -> Option<String> {
+    let kind = FailureKind::of_identity(&FailureIdentity { program: String::new(), ..identity.clone() });
+    (!identity.program.is_empty() && is_panic_kind(&kind.name)).then_some(kind.name)
+}
+
+/// Whether a kind is that of a panic, an abort or a failed assertion.
+pub fn is_panic_kind(kind: &str) -> bool {
+    ["crash", "crash (SIGABRT)", "panic", "assertion"].iter().any(|start| {
+        kind.strip_prefix(start)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(": ") || rest.starts_with(" at "))
+    })
+}
+
 /// Returns the failures of a run. An outcome that was built by hand has only its violation.
 fn records(outcome: &Outcome) -> Cow<'_, [FailureRecord]> {
     match &outcome.broken {

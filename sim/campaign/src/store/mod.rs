@@ -2,6 +2,7 @@
 
 pub mod bundle;
 mod caught_panics;
+mod excused_panics;
 pub(crate) mod inputs;
 pub(crate) mod machine;
 pub(crate) mod other_failures;

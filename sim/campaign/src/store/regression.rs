@@ -10,7 +10,7 @@ use crate::run::trial::Trial;
 use crate::run::{execute, variation};
 use crate::store::bundle::{Bundle, legacy, located, plan_hash, unwritable};
 use crate::store::written_plan::{self, WrittenPlan};
-use crate::store::{caught_panics, scenario_files};
+use crate::store::{caught_panics, excused_panics, scenario_files};
 use seedfast_sim::{LegacyPlan, Nanos, Plan, Scenario, Schedule};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -297,6 +297,12 @@ impl Regression {
                 caught_panics::tolerate(&mut search.unshrunk.plan);
             }
         }
+        // Released builds wrote the regressions of clusters only in the first format.
+        excused_panics::tolerate_in_regression(
+            &mut plan,
+            &file.failure.kind,
+            file.failure.format == FIRST_FORMAT,
+        );
         Ok(Regression { plan, search, failure: file.failure })
     }
 

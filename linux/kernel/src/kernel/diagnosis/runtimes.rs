@@ -2,7 +2,7 @@
 
 use crate::kernel::console::without_colours;
 use crate::kernel::{ClusterProgress, Kernel, ProgramRole};
-use seedfast_languages::{ErrorExcuse, FailedExit, RuntimeErrors};
+use seedfast_languages::{FailedExit, RuntimeErrors};
 
 /// The number of bytes of a line that are examined.
 const LONGEST_MESSAGE: usize = 400;
@@ -13,12 +13,12 @@ pub(in crate::kernel) fn watch_line(
     process: i32,
     now: u64,
     line: &[u8],
-    excuse: &dyn Fn() -> ErrorExcuse,
+    follows_failed_call: &dyn Fn() -> bool,
 ) {
     if line.first().is_some_and(|first| !b" \t\n[{".contains(first)) {
         let mut plain = Vec::new();
         without_colours(line[..line.len().min(LONGEST_MESSAGE)].trim_ascii_end(), &mut plain);
-        errors.line(process, now, &String::from_utf8_lossy(&plain), excuse);
+        errors.line(process, now, &String::from_utf8_lossy(&plain), follows_failed_call);
     }
 }
 
@@ -55,7 +55,9 @@ impl Kernel {
             status,
             is_of_server: self.setup.role == ProgramRole::Server,
             follows_disk_error: self.files.has_met_disk_error(),
-            excuse: self.network.excuse(&self.caller, &self.progress),
+            is_auxiliary: self.supervisor.is_preparing || self.command_of_caller().is_some(),
+            follows_failed_call: self.network.follows_failed_call(&self.caller, self.progress.has_faults()),
+            is_tolerated: self.progress.true_time.get() < self.cluster.supervision.tolerates_panics_until,
             allows_crashes: self.allows_crashes(),
         };
         self.console.errors.fatal_error(self.caller.process.id(), self.caller.now(), exit)
@@ -64,6 +66,11 @@ impl Kernel {
     /// Notes that stored data may be wrong or missing, so that a correct server may panic when it finds that.
     pub fn note_damage(&mut self) {
         self.console.errors.has_damage = true;
+    }
+
+    /// Notes that the program has declared the error in this line, which therefore is no cause for a warning.
+    pub fn withdraw_error(&mut self, line: &str) {
+        self.console.errors.withdraw(line);
     }
 
     pub fn runtime_errors(&self) -> &RuntimeErrors {

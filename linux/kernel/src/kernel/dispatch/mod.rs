@@ -82,7 +82,6 @@ impl Kernel {
         };
         if matches!(result, Err(CallStop::Wait(_))) {
             self.hold_for(call);
-            self.network.usage.failed_calls.note_progress(&self.caller);
         } else {
             self.release_held();
         }

@@ -89,7 +89,7 @@ pub(super) struct TcpConnection {
     timeouts: TcpTimeouts,
     pub(super) last_arrival: u64,
     /// Since when this end has been waiting for an acknowledgement that makes progress.
-    pub(super) stalled_since: Option<u64>,
+    stalled_since: Option<u64>,
     retries: TcpRetries,
     pub(super) activity: ActivityEntry,
 }
@@ -229,7 +229,7 @@ impl SocketCall<'_> {
             key,
             pipe,
             owner,
-            watch: self.watch_of(key),
+            watch: ReplyWatch::new(self.progress.readiness.availability.of(key.host()).deaths),
             is_connecting: key.is_opener,
             is_over: false,
             closed_first: false,
@@ -308,10 +308,6 @@ impl SocketCall<'_> {
         let events = when(phase(pipe) != before, READABLE | WRITABLE)
             | when(pipe.received() != received, READABLE)
             | when(!was_writable && connection.is_writable(&socket.options), WRITABLE);
-        if pipe.received() != received || pipe.unacknowledged() < unacknowledged {
-            let has_data = pipe.received() != received;
-            self.note_arrival(slot, has_data);
-        }
         if self.may_inject() && self.inject_into_arrival(slot, received) {
             return;
         }
@@ -413,7 +409,6 @@ impl SocketCall<'_> {
     pub(super) fn close_connection(&mut self, slot: SocketSlot) {
         self.network.tap_stream(slot, TrafficKind::Closed, &[]);
         self.note_lost_connection(slot, false);
-        self.note_close(slot);
         // A reset is a reply.
         if self.network.sockets[slot].is_udp() || self.network.sockets[slot].open_connection().is_some() {
             self.network.usage.requests.note_close(slot);

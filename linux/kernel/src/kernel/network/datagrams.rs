@@ -1,7 +1,6 @@
 //! The way of a datagram from one socket to others: frames, groups, queues, and errors that come back.
 
 use super::address::{IpRoute, is_group, mapped};
-use super::silence::DATAGRAMS;
 use super::{
     DATAGRAM, NetworkInterface, NetworkStack, PORT_UNREACHABLE, RemoteEnd, SocketSlot, node_address,
 };
@@ -159,7 +158,6 @@ impl SocketCall<'_> {
         self.network.usage.last_at = Some(self.caller.now());
         self.network.usage.has_contact |= route.node != own || is_to_all;
         self.network.note_request(slot, route.node, self.caller.now());
-        self.expect_sender(route.node, DATAGRAMS);
         let skips_own = is_to_all
             && to.is_multicast()
             && self.network.sockets[slot].options.setting(SOL_IP, IP_MULTICAST_LOOP) == 0;

@@ -1,29 +1,26 @@
-//! Whether a call has just failed. That, or a [silent peer](super::silence), excuses a program's panic or failed
-//! assertion, whatever its message.
+//! Whether a call has just failed. Only that excuses a program's panic or failed assertion, whatever its message.
 //!
 //! Calls fail all the time under faults, so the excuse is short, and ends when the program receives data again. An error
 //! number is not the only failure: a stream may end before its reply, and a reply may be overdue or refuse the service.
 
-use super::connection::{ConnectionKey, ConnectionOwner, TcpConnection};
+use super::connection::{ConnectionOwner, TcpConnection};
 use super::http::HttpExchange;
-use super::silence::SilenceWatch;
 use super::{NetworkStack, SocketSlot};
-use crate::kernel::ClusterProgress;
 use crate::kernel::caller::Caller;
 use crate::kernel::sockets::SocketCall;
-use libc::{EADDRINUSE, ECONNABORTED, ECONNREFUSED, ECONNRESET, EHOSTUNREACH, EIO, ENOSPC, ETIMEDOUT};
-use seedfast_languages::{ErrorExcuse, refuses_service};
+use libc::{EADDRINUSE, ECONNABORTED, ECONNREFUSED, ECONNRESET, EHOSTUNREACH, EIO, ENOSPC};
+use seedfast_languages::refuses_service;
 use seedfast_sim::Nanos;
 
 /// The errors that faults cause. `EPIPE` is one only on a socket.
 const INJECTED_ERRORS: [i32; 7] =
     [EIO, ENOSPC, ECONNRESET, ECONNREFUSED, ECONNABORTED, EHOSTUNREACH, EADDRINUSE];
 /// Maximum time from a failed call to the error that reports it.
-pub(super) const MAX_REPORT_DELAY: Nanos = 100_000_000;
+const MAX_REPORT_DELAY: Nanos = 100_000_000;
 /// The longest pause between two attempts of one loop.
 const MAX_BACKOFF: Nanos = 30_000_000_000;
 /// The shortest wait for a reply that may be a timeout.
-pub(super) const MIN_TIMEOUT: Nanos = 20_000_000;
+const MIN_TIMEOUT: Nanos = 20_000_000;
 /// For this long after data was received, an error is taken to be about that data, and not about a timeout.
 const REACTION_TIME: Nanos = 1_000_000;
 
@@ -46,8 +43,6 @@ pub(in crate::kernel) struct FailedCalls {
     pub(in crate::kernel) thread: usize,
     latest: Option<FailedCall>,
     received_at: Option<Nanos>,
-    /// The thread whose wait has timed out last, until it waits or reads again.
-    timed_out: Option<CallingThread>,
 }
 
 impl FailedCalls {
@@ -69,14 +64,6 @@ impl FailedCalls {
     pub(in crate::kernel) fn note_error(&mut self, caller: &Caller, error: i32) {
         if INJECTED_ERRORS.contains(&error) {
             self.note(caller.now(), self.calling(caller));
-        } else if error == ETIMEDOUT {
-            self.timed_out = self.calling(caller);
-        }
-    }
-
-    pub(in crate::kernel) fn note_progress(&mut self, caller: &Caller) {
-        if self.timed_out == self.calling(caller) {
-            self.timed_out = None;
         }
     }
 }
@@ -84,27 +71,22 @@ impl FailedCalls {
 /// What is known of the replies on one connection.
 pub(super) struct ReplyWatch {
     pub(super) http: HttpExchange,
-    pub(super) silence: SilenceWatch,
     /// When its opener has last written, unless it has read since.
     asked_at: Option<Nanos>,
     first_asked_at: Option<Nanos>,
     has_replies: bool,
     /// How often the peer's program had died when the connection began.
     peer_deaths: u32,
-    /// How often it had ended in any way, also with its node.
-    pub(super) peer_ends: u32,
 }
 
 impl ReplyWatch {
-    pub(super) fn new(peer_deaths: u32, peer_ends: u32, silence: SilenceWatch) -> Self {
+    pub(super) fn new(peer_deaths: u32) -> Self {
         ReplyWatch {
             http: HttpExchange::default(),
-            silence,
             asked_at: None,
             first_asked_at: None,
             has_replies: false,
             peer_deaths,
-            peer_ends,
         }
     }
 
@@ -112,11 +94,6 @@ impl ReplyWatch {
         // Replicas often send on one connection and receive on another, and then await nothing on the first.
         let is_one_way = !self.has_replies && *self.first_asked_at.get_or_insert(now) + MIN_TIMEOUT <= now;
         self.asked_at = (!is_one_way).then_some(now);
-    }
-
-    /// Whether the program has read nothing, and awaits nothing.
-    pub(super) fn is_one_way(&self) -> bool {
-        !self.has_replies && self.asked_at.is_none()
     }
 
     /// Returns whether a reply was awaited.
@@ -136,25 +113,8 @@ impl TcpConnection {
 }
 
 impl NetworkStack {
-    /// Returns what may have caused an error that the calling thread reports now.
-    pub(in crate::kernel) fn excuse(&self, caller: &Caller, progress: &ClusterProgress) -> ErrorExcuse {
-        if self.follows_failed_call(caller, progress.has_faults()) {
-            return ErrorExcuse::FailedCall;
-        }
-        let calls = &self.usage.failed_calls;
-        // Another thread may read the first new data before this one has reported its timeout, as after a pause.
-        let is_overtaken = calls.timed_out == calls.calling(caller)
-            && self.usage.silence.ended_at.is_some_and(|at| caller.now() <= at + MAX_REPORT_DELAY);
-        match self.silent_since(progress, caller.now()) {
-            None if is_overtaken && progress.has_faults() => ErrorExcuse::SilentPeer,
-            None => ErrorExcuse::None,
-            since if since < calls.received_at => ErrorExcuse::SilentPeer,
-            Some(_) => ErrorExcuse::NoData,
-        }
-    }
-
     /// Whether what the calling thread does now may be its reaction to a failed call.
-    fn follows_failed_call(&self, caller: &Caller, has_faults: bool) -> bool {
+    pub(in crate::kernel) fn follows_failed_call(&self, caller: &Caller, has_faults: bool) -> bool {
         let calls = &self.usage.failed_calls;
         let now = caller.now();
         let is_recent = calls.latest.as_ref().is_some_and(|call| match call.is_superseded {
@@ -172,20 +132,12 @@ impl NetworkStack {
 }
 
 impl SocketCall<'_> {
-    pub(super) fn watch_of(&self, key: ConnectionKey) -> ReplyWatch {
-        let faults = self.network.faults_of(self.progress, key.host(), key.stream);
-        let peer = self.progress.readiness.availability.of(key.host());
-        ReplyWatch::new(peer.deaths, peer.ends, SilenceWatch::new(self.caller.now(), faults))
-    }
-
     /// Notes a read, whose data is in the scratch buffer.
     pub(super) fn note_received(&mut self, slot: SocketSlot) {
-        self.end_silence(slot);
         let is_reply =
             self.network.sockets[slot].connection.as_mut().is_some_and(|one| one.watch.note_reply());
         let calls = &mut self.network.usage.failed_calls;
         let thread = calls.calling(self.caller);
-        calls.note_progress(self.caller);
         if is_reply && refuses_service(&self.caller.scratch) && self.progress.has_faults() {
             return calls.note(self.caller.now(), thread);
         }

@@ -101,8 +101,6 @@ impl SocketCall<'_> {
                 connection.pipe.write(&mut self.caller.scratch);
                 connection.pipe.withhold(Instant::from_nanos(self.caller.now().saturating_add(hold)));
                 self.caller.scratch.extend(rest);
-                let key = connection.key;
-                self.progress.links.disturb(self.network.node, key.host(), key.stream, false);
             }
             RequestFault::LostRequest | RequestFault::LostReply => self.reset_both_ends(slot),
             _ => self.request_kill(),
@@ -204,8 +202,6 @@ impl SocketCall<'_> {
         let Some(key) = self.network.sockets[slot].open_connection().map(|one| one.key) else { return };
         let board = &self.progress.strikes;
         board.resets.update(|count| count + 1);
-        self.progress.links.disturb(self.network.node, key.host(), key.stream, true);
-        self.progress.links.disturb(key.host(), self.network.node, key.stream, true);
         if matches!(key.peer, RemoteEnd::Node(_)) {
             let (caller, _) = self.network.caller_and_server(key);
             board.reset_callers.update(|all| all.with(NodeId(caller)));

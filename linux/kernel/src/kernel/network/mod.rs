@@ -18,7 +18,6 @@ mod options;
 mod ports;
 mod queries;
 mod requests;
-mod silence;
 mod tapped;
 mod tcp;
 mod udp;
@@ -165,7 +164,6 @@ pub struct NetworkUse {
     pub last_at: Option<u64>,
     requests: requests::SocketRequests,
     pub(super) failed_calls: failed_calls::FailedCalls,
-    pub(super) silence: silence::PeerSilence,
     /// The latest hostname that did not resolve, until it is recorded as a symptom.
     pub(super) unknown_name: Option<String>,
     /// Only a diagnostic replay has one.
@@ -352,7 +350,6 @@ impl SocketCall<'_> {
         let frame = frame.freeze();
         if to != RemoteEnd::Node(self.network.node) {
             self.network.links.sent.add(&frame);
-            self.note_sent(to, kind, &frame);
         }
         match to {
             RemoteEnd::Client(connection) => self.out.respond(connection, frame),

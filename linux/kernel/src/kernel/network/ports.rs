@@ -2,7 +2,6 @@
 
 use super::address::{decode_address, is_group};
 use super::listing::ClosedConnection;
-use super::silence::DATAGRAMS;
 use super::{InternetSocket, NetworkInterface, NetworkStack, SECOND, SocketSlot};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::Errno;
@@ -213,7 +212,6 @@ impl SocketCall<'_> {
         }
         self.network.check_port(slot, address, now)?;
         self.network.hold_port(slot, address);
-        self.note_bound(if is_udp { DATAGRAMS } else { address.port() });
         self.progress.ports.borrow_mut().insert((address.port(), is_udp), self.network.node);
         self.progress.activity.borrow_mut().contacts.note_bound(address.port());
         Ok(())

@@ -2,8 +2,7 @@
 
 use super::address::{IpRoute, decode_ipv4, family_of, is_group, mapped};
 use super::datagrams::{Datagram, QueuedDatagram};
-use super::silence::DATAGRAMS;
-use super::{InternetSocket, SocketSlot, node_address};
+use super::{InternetSocket, SocketSlot};
 use crate::kernel::CallResult;
 use crate::kernel::CallStop::{Errno, Refused};
 use crate::kernel::base::arguments::{CallArgument, choices};
@@ -233,10 +232,6 @@ impl SocketCall<'_> {
             if let Some(queued) = socket.datagrams.received.pop_front() {
                 self.network.tap_datagram(&queued.datagram, self.network.node, TrafficKind::Received);
                 self.note_received(slot);
-                let mut nodes = 0..self.cluster.names.len() as u8;
-                if let Some(peer) = nodes.find(|node| node_address(*node) == queued.datagram.from.ip()) {
-                    self.note_sender(peer, DATAGRAMS);
-                }
             }
         }
         Ok(())

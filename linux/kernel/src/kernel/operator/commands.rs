@@ -63,10 +63,15 @@ impl Kernel {
         }
     }
 
+    /// Returns the index of the command to which the current process belongs.
+    pub(in crate::kernel) fn command_of_caller(&self) -> Option<usize> {
+        let origin = self.caller.process.attributes.ids.origin;
+        self.program.commands.iter().position(|command| command.process == origin)
+    }
+
     /// Prints the bytes in `scratch`, for the program or for the command to which the current process belongs.
     pub(in crate::kernel) fn print_for_caller(&mut self, kind: ConsoleKind) {
-        let origin = self.caller.process.attributes.ids.origin;
-        let Some(index) = self.program.commands.iter().position(|command| command.process == origin) else {
+        let Some(index) = self.command_of_caller() else {
             return self.print(kind);
         };
         let command = &mut self.program.commands[index];

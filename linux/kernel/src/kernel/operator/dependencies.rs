@@ -129,7 +129,6 @@ impl Kernel {
         self.progress.readiness.availability.update(self.setup.node, |program| {
             program.ends = program.ends.saturating_sub(1);
             program.is_recovering = false;
-            program.is_finished = true;
         });
     }
 

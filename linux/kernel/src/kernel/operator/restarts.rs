@@ -25,8 +25,6 @@ impl Kernel {
     pub(in crate::kernel) fn note_start(&mut self) {
         self.operator.restarts.started_at = self.caller.now();
         self.network.usage.peers.clear();
-        self.network.usage.silence.note_start();
-        self.progress.readiness.availability.update(self.setup.node, |program| program.is_finished = false);
         self.progress.strikes.reset_callers.update(|all| all.without(NodeId(self.setup.node)));
         self.progress.recovery.costs.begin_start(self.setup.node);
         if !self.supervisor.is_preparing {

@@ -129,13 +129,15 @@ impl Kernel {
             && !self.allows_crashes()
             // That is how databases stop when they cannot write their log.
             && !(signal == SIGABRT && self.files.has_met_disk_error())
+            && let Err(stop) = self.crashed(signal)
         {
-            return self.crashed(signal);
+            return stop;
         }
         if let ProcessEnd::Exited(status @ 1..) = end
             && let Some(message) = self.fatal_error(status)
+            && let Err(stop) = self.crashed_in_runtime(&message)
         {
-            return self.crashed_in_runtime(&message);
+            return stop;
         }
         match end {
             _ if self.caller.process.id() != self.program.processes.first_id() => self.end_child(end),

@@ -3,7 +3,6 @@
 mod composer;
 mod costs;
 mod findings;
-pub(super) mod links;
 mod operations;
 mod readiness;
 mod strikes;
@@ -32,13 +31,14 @@ pub struct ClusterProgress {
     pub unfinished: RefCell<Vec<(u8, ProgramRole)>>,
     pub ports: RefCell<PortDirectory>,
     pub strikes: strikes::StrikeBoard,
-    pub links: links::LinkBoard,
     pub switches: RefCell<SwitchLog>,
     pub recovery: RunRecovery,
     pub judge_input: JudgeInput,
     pub volumes: RefCell<volumes::VolumeMail>,
     pub findings: findings::RunFindings,
     pub activity: RefCell<RunActivity>,
+    /// The true time of the current turn, in nanoseconds. It advances only in a run that tolerates panics.
+    pub true_time: Cell<u64>,
 }
 
 /// The thread switches of a run.

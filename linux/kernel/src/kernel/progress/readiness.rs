@@ -53,8 +53,6 @@ pub(crate) struct ProgramAvailability {
     pub(crate) deaths: u32,
     /// Whether it is a server that has ended, and has not been ready since.
     pub(crate) is_recovering: bool,
-    /// Whether it has done its work, so that its silence is no fault.
-    pub(crate) is_finished: bool,
     /// The dependencies that were unavailable at its latest failure.
     pub(in crate::kernel) awaited: PeerSet,
 }

@@ -29,6 +29,8 @@ pub struct SupervisionPolicy {
     pub follows_boot: bool,
     /// Whether it waits for the action `start`.
     pub is_standby: bool,
+    /// Whether the program declares some panics, so that a reported one takes its course.
+    pub declares_panics: bool,
 }
 
 impl Default for SupervisionPolicy {
@@ -39,6 +41,7 @@ impl Default for SupervisionPolicy {
             grace: 2_000 * MILLI,
             follows_boot: false,
             is_standby: false,
+            declares_panics: false,
         }
     }
 }

@@ -149,6 +149,8 @@ pub struct SupervisionRules {
     /// The time that clients get beyond the end of the run, in nanoseconds.
     pub overtime: u64,
     pub allows_panics: bool,
+    /// The true time before which an executable may panic or fail an assertion, in the run of an earlier release's file.
+    pub tolerates_panics_until: u64,
     /// Whether every waiting call is attempted at the end of each turn, to find the wake-ups that the model loses.
     pub checks_wakeups: bool,
     /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.

@@ -22,6 +22,15 @@ impl ProgramScene {
         verdict
     }
 
+    /// Concludes as [`conclude`](Self::conclude) does, without the panics that their programs have declared.
+    pub(super) fn conclude_unless_declared(
+        &mut self,
+        mut failures: Vec<FailureRecord>,
+    ) -> Result<(), Violation> {
+        failures.retain(|failure| !self.watch.accept_declared(failure, &self.kernels));
+        self.conclude(failures)
+    }
+
     /// Attributes a failure to a node.
     fn at_node(&self, node: u8, mut failure: FailureRecord) -> FailureRecord {
         let host = &self.settings.names[usize::from(node)];

@@ -1,8 +1,8 @@
 //! Reads bundles up to format 8. A file becomes a bundle like any other, with the hash that this build gives its plan.
 
 use super::{Bundle, hash_of_text, plan_hash, read_plan};
-use crate::store::caught_panics;
 use crate::store::written_plan::WrittenPlan;
+use crate::store::{caught_panics, excused_panics};
 use seedfast_sim::{LegacyPlan, Plan};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -62,6 +62,9 @@ impl Bundle {
     fn tolerate_earlier_panics(&mut self) {
         if caught_panics::may_have_tolerated(&self.plan, self.verdict.as_ref()) {
             caught_panics::tolerate(&mut self.plan);
+        }
+        if let Some(verdict) = &self.verdict {
+            excused_panics::tolerate_in_bundle(&mut self.plan, verdict);
         }
     }
 }

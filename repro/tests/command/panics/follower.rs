@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::sync::mpsc;
 use std::thread::{sleep, spawn};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const PERIOD: Duration = Duration::from_millis(100);
 const LEASE: Duration = Duration::from_secs(1);
@@ -16,11 +16,11 @@ type Heartbeats = Box<dyn FnMut() -> bool>;
 
 fn lead(way: &str) {
     let listener = TcpListener::bind("0.0.0.0:7000").unwrap();
+    let _pool = TcpListener::bind("0.0.0.0:7001").unwrap();
     let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
     loop {
         match way {
             "datagrams" => drop(socket.send_to(b".", "follower:7000")),
-            "dialled" => drop(TcpStream::connect("follower:7000").and_then(|mut stream| stream.write_all(b"."))),
             _ => {
                 let Ok((mut stream, _)) = listener.accept() else { continue };
                 spawn(move || {
@@ -56,27 +56,10 @@ fn subscribe(way: &str) -> Heartbeats {
             spawn(move || while stream.read_exact(&mut [0]).is_ok() && sender.send(()).is_ok() {});
             Box::new(move || beats.recv_timeout(LEASE).is_ok())
         }
-        "datagrams" => {
+        _ => {
             let socket = UdpSocket::bind("0.0.0.0:7000").unwrap();
             socket.set_read_timeout(Some(LEASE)).unwrap();
             Box::new(move || socket.recv(&mut [0]).is_ok())
-        }
-        _ => {
-            let listener = TcpListener::bind("0.0.0.0:7000").unwrap();
-            listener.set_nonblocking(true).unwrap();
-            Box::new(move || {
-                let began = Instant::now();
-                loop {
-                    if let Ok((mut stream, _)) = listener.accept() {
-                        stream.set_read_timeout(Some(LEASE)).unwrap();
-                        return stream.read_exact(&mut [0]).is_ok();
-                    }
-                    if began.elapsed() > LEASE {
-                        return false;
-                    }
-                    sleep(PERIOD / 2);
-                }
-            })
         }
     }
 }
@@ -89,24 +72,21 @@ fn main() {
     }
     let reaction = &*arguments[3];
     let mut next = subscribe(way);
-    let began = Instant::now();
-    while next() && !(reaction == "expires" && began.elapsed() > 4 * LEASE) {}
+    // Like a pool, it keeps a connection that carries nothing.
+    let _idle = TcpStream::connect("leader:7001");
+    while next() {}
     match reaction {
-        "drains" => sleep(Duration::from_millis(250)),
-        "closes" => {
-            drop(next);
-            sleep(2 * LEASE);
+        "aborts" => {
+            eprint!("fatal: no lease");
+            std::process::abort();
         }
         // The others are bugs.
-        "resumes" => while !next() {},
         "reconnects" => {
-            drop(next);
             while !subscribe(way)() {}
-            sleep(LEASE);
+            panic!("a gap in the log");
         }
         "indexes" => println!("{}", arguments[arguments.len()]),
-        "joins" => spawn(move || println!("{}", arguments[arguments.len()])).join().unwrap(),
         _ => {}
     }
-    panic!("the connection to the leader timed out");
+    panic!("the lease has expired");
 }
