@@ -33,6 +33,7 @@ use crate::base::user_error::UserError;
 use crate::base::{panics, ticker};
 use crate::commands::{explore, merge, run, shrink};
 use crate::commands::{fixed, keep, replay};
+use crate::engine::new_process::EntryPoint;
 use crate::explore::options::ExploreArgs;
 use crate::options::commands::{FixedArgs, KeepArgs, Merge, RunArgs, Shrink, WhyArgs};
 use crate::options::{ReplayArgs, Show};
@@ -171,11 +172,14 @@ pub fn main(scenarios: &[&'static dyn Scenario]) -> ExitCode {
 
 #[doc(hidden)]
 pub fn main_extended<E: Extension>(scenarios: &[&'static dyn Scenario]) -> ExitCode {
-    on_terminal(&|console| run_extended::<E>(scenarios, std::env::args_os().collect(), console))
+    on_terminal(scenarios, &|console| run_extended::<E>(scenarios, std::env::args_os().collect(), console))
 }
 
 /// Runs `run` as the whole program, with the standard streams and the signals of the process.
-fn on_terminal(run: &dyn Fn(&mut Console<'_>) -> u8) -> ExitCode {
+fn on_terminal(scenarios: &[&'static dyn Scenario], run: &dyn Fn(&mut Console<'_>) -> u8) -> ExitCode {
+    let Some(_entry) = EntryPoint::enter(scenarios, Some(std::env::args_os().skip(1).collect())) else {
+        return ExitCode::from(2);
+    };
     crate::base::interrupt::listen();
     let (mut out, mut err) = (io::stdout(), io::stderr());
     let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -232,7 +236,7 @@ pub mod __private {
         adapt: &dyn Fn(Command) -> Command,
         examples: &[&str],
     ) -> ExitCode {
-        on_terminal(&|console| {
+        on_terminal(scenarios, &|console| {
             run_adapted::<NoExtension>(scenarios, adapt, examples, std::env::args_os().collect(), console)
         })
     }

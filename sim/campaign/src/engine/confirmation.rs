@@ -1,10 +1,11 @@
-//! Confirms the failures that a report may show, by one replay of their bundle. The others are only counted.
+//! Confirms the failures that a report may show, by replays of their bundle. The others are only counted.
 
 use crate::base::panics;
 use crate::base::stack::scenario_thread;
 use crate::base::user_error::UserError;
 use crate::base::watchdog::{DIAGNOSIS_SLOWDOWN, stretched};
 use crate::engine::campaign::{EXAMPLES, MOST_KINDS, Signatures};
+use crate::engine::new_process::{NewProcess, NewProcessRun, may_have_statics};
 use crate::engine::worker::{FailedSeed, FirstRun};
 use crate::run::events::{self, Descriptions};
 use crate::run::executor;
@@ -109,6 +110,29 @@ fn replay(world: &mut World, subject: Subject<'_>) -> Result<(Outcome, Vec<u8>),
     })
 }
 
+/// Compares a run of this process with that of a new one.
+fn compare_processes(
+    subject: Subject<'_>,
+    hash: u128,
+    trace: &[u8],
+    other: &NewProcessRun,
+) -> Option<Mismatch> {
+    if other.trace_hash == hash {
+        return None;
+    }
+    let offset = trace.iter().zip(&other.trace).take_while(|(own, other)| own == other).count();
+    let words = Descriptions::of(subject.scenario, subject.seed, subject.plan);
+    Some(Mismatch {
+        scenario: subject.scenario.name(),
+        seed: subject.seed,
+        between:
+            "between the run of the seed and the replay of its bundle in a new process, where no earlier run \
+                  has initialised a static"
+                .to_owned(),
+        difference: Some(rerun::difference_at(offset as u64, trace, &other.trace, &words)),
+    })
+}
+
 impl FirstRun {
     /// Replays a bundle that was read from its text, as a user on another machine would, and completes the failures.
     /// With the watchdog of an `explanation`, the same replay also collects what the report needs.
@@ -118,6 +142,7 @@ impl FirstRun {
         bundle: &Bundle,
         first_trace: Option<&[u8]>,
         explanation: Option<Duration>,
+        new_process: Option<&NewProcess>,
     ) -> Result<(), UserError> {
         let subject = Subject { scenario: self.item.scenario, seed: bundle.seed, plan: &bundle.plan };
         let hash = self.outcome.trace_hash;
@@ -140,6 +165,11 @@ impl FirstRun {
                 between: format!("{between}; a third run {third}"),
                 difference: None,
             }));
+        } else if may_have_statics(subject.scenario) {
+            match new_process.and_then(|process| process.replay(bundle)) {
+                Some(other) => self.mismatch = compare_processes(subject, hash, &trace, &other),
+                None => self.failures.iter_mut().for_each(|failure| failure.lacks_new_process = true),
+            }
         }
         // If two runs differ, the first one is the one that broke.
         self.add_events(subject, first_trace.unwrap_or(&trace));

@@ -6,6 +6,7 @@ pub mod campaign;
 pub(crate) mod collect;
 pub(crate) mod confirmation;
 mod kept_timeouts;
+pub(crate) mod new_process;
 pub(crate) mod refusal;
 pub(crate) mod regressions;
 pub(crate) mod reruns;

@@ -6,6 +6,7 @@ use crate::base::user_error::UserError;
 use crate::engine::board::{Board, Recheck, SeedItem, WorkerTask};
 use crate::engine::campaign::{Campaign, CampaignState};
 use crate::engine::confirmation::{ExplainedRun, FailureRank, FailureShortlist};
+use crate::engine::new_process::NewProcess;
 use crate::engine::reruns::RerunSample;
 use crate::explore::NumberedSchedules;
 use crate::explore::requests::request_support;
@@ -54,6 +55,9 @@ pub struct FailedSeed {
     /// Whether all runs of the seed, including that of the bundle, gave the same bytes. If not, the bundle may not
     /// reproduce the failure.
     pub repeats: bool,
+    /// Whether its bundle was replayed only in the process that found it, although the run may depend on statics.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_new_process: bool,
 }
 
 impl FailedSeed {
@@ -133,6 +137,7 @@ pub(super) struct CampaignWork {
     deadline: Option<Instant>,
     control_deadline: Option<Instant>,
     reruns: RerunSample,
+    new_process: Option<NewProcess>,
     explains: bool,
     counts_behaviours: bool,
     shortlist: Mutex<FailureShortlist>,
@@ -159,6 +164,7 @@ impl CampaignWork {
                 .filter(|_| state.flags.has_given_limit)
                 .map(|(end, limit)| end + limit / CONTROL_OVERTIME),
             reruns: RerunSample::new(campaign, state.flags.has_default_reruns),
+            new_process: NewProcess::of_this_thread(campaign.watchdog),
             explains: state.explained.is_some(),
             counts_behaviours: !state.behaviours.is_empty(),
             shortlist: Mutex::new(FailureShortlist::after(&state.sums.signatures)),
@@ -291,7 +297,13 @@ impl CampaignWork {
             && ran.requests.is_empty();
         let trace = bytes.as_deref().filter(|_| ran.first_hash == ran.outcome.trace_hash);
         let confirmed = with_purpose(RunPurpose::Confirmation, || {
-            ran.confirm(world, &read, trace, explains.then_some(self.campaign.watchdog))
+            ran.confirm(
+                world,
+                &read,
+                trace,
+                explains.then_some(self.campaign.watchdog),
+                self.new_process.as_ref(),
+            )
         });
         match confirmed {
             Ok(()) if self.reruns.is_default => ran.is_rechecked = false,
@@ -364,6 +376,7 @@ impl CampaignWork {
                 last_events: Vec::new(),
                 halts: Vec::new(),
                 repeats: false,
+                lacks_new_process: false,
             });
         }
         Ok(FirstRun {

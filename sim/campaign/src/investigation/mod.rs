@@ -13,11 +13,13 @@ use crate::base::text::{Console, count};
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, ExplainedRuns, Findings};
 use crate::engine::confirmation::ExplainedRun;
+use crate::engine::new_process::{NewProcess, may_have_statics};
 use crate::engine::worker::FailedSeed;
 use crate::explain;
 use crate::run::events;
 use crate::run::trial::Trial;
 use crate::shrink::{ShrinkError, ShrinkResources, Shrunk, pace, rate};
+use crate::store::bundle::Bundle;
 use account::RunAccount;
 use seedfast_sim::{STORM, Scenario};
 use serde::{Deserialize, Serialize};
@@ -163,6 +165,11 @@ impl Investigator<'_> {
         let mut result = pace::shrink_attended(self.scenario, &self.original(), kind, resources, console);
         if let Ok(shrunk) = &mut result {
             shrunk.inherit_rate(&self.failure.bundle);
+            if self.differs_in_new_process(&shrunk.bundle) {
+                return Err(UserError::new(
+                    "the shrunk run depends on a static, and differs in a new process",
+                ));
+            }
         }
         result.map_err(|error| match error {
             ShrinkError::Interrupted(None) => UserError::new("the search was interrupted"),
@@ -180,6 +187,13 @@ impl Investigator<'_> {
             ShrinkError::UserError(problem) => problem,
             ShrinkError::Held | ShrinkError::Differs => UserError::new("two runs of one plan differed"),
         })
+    }
+
+    fn differs_in_new_process(&self, bundle: &Bundle) -> bool {
+        let process =
+            NewProcess::of_this_thread(self.campaign.watchdog).filter(|_| may_have_statics(self.scenario));
+        let both = process.and_then(|process| process.replay(bundle)).zip(bundle.verdict.as_ref());
+        both.is_some_and(|(run, verdict)| events::hash(run.trace_hash) != verdict.trace_hash)
     }
 
     fn keep(&mut self, mut shrunk: Shrunk, findings: &Findings, directory: &Path) {

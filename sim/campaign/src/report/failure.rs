@@ -53,6 +53,9 @@ pub(crate) fn report(conclusion: &Conclusion, signature: &Signature, paint: Pain
     let failure = signature.shown();
     let noun = conclusion.noun();
     let again = match failure.repeats {
+        true if failure.lacks_new_process => {
+            "run again and replayed from its bundle: the same, but only in this process, as no new one could run it"
+        }
         true => "run again and replayed from its bundle: the same",
         false if failure.is_unconfirmed() => "not confirmed: its replay was interrupted or could not run",
         false => "it does not replay: see above",

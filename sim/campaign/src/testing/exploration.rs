@@ -91,6 +91,7 @@ impl ExplorationCheck {
         if requested_command().is_some() || std::env::var_os("SEEDFAST_SEED").is_some() {
             return check.run();
         }
+        let Some(_entry) = check.enter() else { return };
         identity::set_test_command(cargo::command(&check.name()));
         let line: String = flags.iter().map(|(flag, value)| format!("{flag} {value} ")).collect();
         let result = captured(|console| {

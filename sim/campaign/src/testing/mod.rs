@@ -42,6 +42,7 @@ use crate::base::text::{Console, Paint, shell_path};
 use crate::base::user_error::UserError;
 use crate::commands::replay;
 use crate::engine::campaign::{Campaign, CampaignError, Findings};
+use crate::engine::new_process::EntryPoint;
 use crate::explain;
 use crate::investigation::{ShrinkBudget, investigate};
 use crate::options::{ReplayArgs, Show};
@@ -212,6 +213,7 @@ impl Check {
         if self.skips() {
             return;
         }
+        let Some(_entry) = self.enter() else { return };
         if let Some(line) = requested_command() {
             return with_large_stack(|| self.run_command(&line));
         }
@@ -229,6 +231,13 @@ impl Check {
             Ok(TestReport { broken: true, text }) => panic!("\n\n{}", inert::text(&text)),
             Err(problem) => panic!("{}", inert::text(&problem.to_string())),
         }
+    }
+
+    /// Lets a new process find this check, if it runs on the thread that the test runner has named after the test.
+    fn enter(&self) -> Option<EntryPoint> {
+        let name = self.name().filter(|name| std::thread::current().name() == Some(name.as_str()));
+        let arguments = name.map(|name| vec![name.into(), "--exact".into(), "--include-ignored".into()]);
+        EntryPoint::enter(&[self.scenario], arguments)
     }
 
     /// Returns the directory of this test's regressions.
