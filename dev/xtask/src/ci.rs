@@ -44,7 +44,7 @@ const STEPS: &[CiStep] = &[
     ("golden", Always(|| task("golden"))),
     ("clippy", Always(clippy)),
     ("packages", Always(packages)),
-    ("tests", Always(|| tests().and_then(|()| seeded_std()))),
+    ("tests", Always(tests)),
     ("torture", Always(torture::short)),
     ("campaign", Always(|| campaign(Flavour::DEBUG, 1_000))),
     ("executables", Always(crate::executables::in_ci)),
@@ -336,15 +336,6 @@ fn tests() -> TaskResult {
     } else {
         failed(format!("`cargo test --workspace` ended with {status}"))
     }
-}
-
-/// No crate of the workspace enables this feature, because it would move the runs of all tests to threads of their own.
-fn seeded_std() -> TaskResult {
-    let selection = "--quiet --locked --workspace --features seedfast-protocol/seeded-std --test simulation --test protocol";
-    shell::run(shell::cargo().arg("clippy").args(selection.split(' ')).args(["--", "-D", "warnings"]))?;
-    // These few tests do not repay the optimiser.
-    let unoptimised = "--config=profile.dev.package.seedfast-protocol.opt-level=0";
-    shell::run(shell::cargo().args(["test", unoptimised]).args(selection.split(' ')).arg("seeded_std"))
 }
 
 /// Returns the name and the reason if this line of `cargo test` reports a test that is ignored or left out

@@ -99,7 +99,7 @@ const PROTOCOL_BUILDS: [(&str, &str); 6] = [
     ("sim", "node runtime-real replay zerocopy"),
     ("sim,serve", "rustls"),
     // Every feature but the two for Tokio.
-    ("default,seeded-std,tls,send,jepsen", "tokio"),
+    ("default,tls,send,jepsen", "tokio"),
     ("serve,tokio-node", "sim harness campaign rustls"),
 ];
 

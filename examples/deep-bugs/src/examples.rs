@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 include!(concat!(env!("OUT_DIR"), "/craq.rs"));
 
 /// The position of the enabled mutant in `CRAQ_MUTANTS`, counted from 1. With 0, CRAQ is correct. It is no
-/// thread-local, because `seeded-std` gives each run a thread of its own.
+/// thread-local, because a run may have a thread of its own.
 #[cfg(feature = "craq")]
 static CRAQ_MUTANT: AtomicUsize = AtomicUsize::new(0);
 

@@ -19,6 +19,7 @@ mod names;
 mod network;
 mod outages;
 mod plans;
+mod protocols;
 mod races;
 mod refusals;
 mod reports;

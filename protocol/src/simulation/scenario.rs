@@ -174,7 +174,7 @@ impl Scenario for ProtocolPlanner<'_> {
 
 impl ProtocolPlanner<'_> {
     pub(super) fn protocol_scene(&self, plan: &Plan, seed: u64) -> Result<ProtocolScene, String> {
-        LibraryHost::around(seed, |host| self.hosted_scene(plan, seed, host))
+        LibraryHost::around(seed, plan.has(&PlanKey::StillClocks), |host| self.hosted_scene(plan, seed, host))
     }
 
     fn hosted_scene(&self, plan: &Plan, seed: u64, host: Rc<LibraryHost>) -> Result<ProtocolScene, String> {

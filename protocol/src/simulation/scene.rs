@@ -388,7 +388,7 @@ impl Scene for ProtocolScene {
             }
             None => {}
         }
-        self.running.host.panics.evidence(evidence);
+        self.running.host.evidence(evidence);
         self.running.builds.get().inspect(|builds| builds.evidence(evidence));
         self.budget.evidence(evidence);
         self.add_ages(evidence);

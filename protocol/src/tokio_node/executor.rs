@@ -9,6 +9,7 @@
 use super::refusals;
 use seedfast_boundary::Instant;
 use std::any::Any;
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -30,6 +31,25 @@ const POLLS_PER_ROUND: u32 = 2;
 const MAX_ROUNDS: u32 = 4096;
 
 type MainFuture = Pin<Box<dyn Future<Output = Infallible>>>;
+
+// Tokio itself uses the clocks and the hash keys of std, without any effect on a node. Reports must not blame the node.
+thread_local! {
+    /// Whether this thread is within `block_on`, and outside of the node's function.
+    static IS_IN_RUNTIME: Cell<bool> = const { Cell::new(false) };
+    static HAS_NEW_RUNTIME: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether this thread runs Tokio's scheduler, which reads the clock for its metrics.
+#[cfg_attr(not(all(feature = "sim", target_os = "linux")), expect(dead_code))]
+pub(crate) fn is_scheduling() -> bool {
+    IS_IN_RUNTIME.get() && tokio::task::try_id().is_none()
+}
+
+/// Returns whether this thread has built a runtime since the last call.
+#[cfg(feature = "sim")]
+pub(crate) fn take_has_new_runtime() -> bool {
+    HAS_NEW_RUNTIME.take()
+}
 
 /// The waker of the node's function.
 struct WakeFlag(AtomicBool);
@@ -69,6 +89,7 @@ impl TokioExecutor {
         #[cfg(not(tokio_unstable))]
         let _ = seed;
         let runtime = builder.build().expect("a runtime without I/O needs nothing of the system");
+        HAS_NEW_RUNTIME.set(true);
 
         let probe_polls = Arc::new(AtomicU32::new(0));
         let polls = probe_polls.clone();
@@ -101,17 +122,21 @@ impl TokioExecutor {
             }
             rounds += 1;
             if self.is_main_woken.0.swap(false, Relaxed) {
+                IS_IN_RUNTIME.set(false);
                 let Poll::Pending = main.as_mut().poll(&mut Context::from_waker(&main_waker));
+                IS_IN_RUNTIME.set(true);
             }
             cx.waker().wake_by_ref();
             Poll::Pending
         });
         refusals::watch(|| {
+            IS_IN_RUNTIME.set(true);
             runtime.block_on(async {
                 // It moves the clock before any task runs, and then yields for one round.
                 tokio::time::advance(elapsed.into()).await;
                 until_idle.await;
             });
+            IS_IN_RUNTIME.set(false);
         });
     }
 }

@@ -7,7 +7,7 @@
 //! - `refusals`: the parts of Tokio that a node cannot use
 //! - `log`: a `TypedLog` for tasks
 
-mod executor;
+pub(crate) mod executor;
 mod handle;
 mod log;
 mod mailbox;

@@ -63,7 +63,7 @@ pub(crate) fn observe_panic(info: &PanicHookInfo<'_>) {
 }
 
 /// Notes the attempt to create a socket. Returns whether it belongs to a node, and must therefore fail.
-#[cfg_attr(not(all(feature = "sim", feature = "seeded-std", target_os = "linux")), expect(dead_code))]
+#[cfg_attr(not(all(feature = "sim", target_os = "linux")), expect(dead_code))]
 pub(crate) fn refuses_socket() -> bool {
     if IS_WATCHING.get() {
         REFUSAL.set(REFUSAL.get().or(Some(SOCKET)));

@@ -26,7 +26,6 @@ pub(crate) mod key {
     pub(crate) const JUDGES_READINESS: &str = "judges_readiness";
     pub(crate) const ALLOW_CAUGHT_PANICS: &str = "allow_caught_panics";
     // Only a build with `sim` has the others.
-    pub(crate) const SEEDED_STD: &str = "seeded_std";
     /// Variants of `FaultFamily`. Every build with `sim` has it.
     pub(crate) const FAULTS: &str = "faults";
     pub(crate) const SIZES: &str = "sizes";

@@ -10,8 +10,8 @@ mod application;
 mod beacon;
 mod chain;
 mod club;
-#[cfg(feature = "seeded-std")]
 mod gambler;
+mod lazy_map;
 mod ledger;
 mod pinger;
 mod streamer;
@@ -25,7 +25,6 @@ use seedfast_protocol::prelude::*;
 use tally::Tally;
 
 /// A binary has no development dependencies, so it reaches `getrandom` through the standard library.
-#[cfg(feature = "seeded-std")]
 #[expect(clippy::disallowed_types, reason = "the gambler needs the randomness of the machine")]
 fn entropy() -> [u64; 2] {
     [0, 1].map(|number| std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), number))
@@ -53,8 +52,14 @@ fn main() -> ExitCode {
         "extended" => ledger::<Extended>().main(),
         "ordered" => streamer::Streamer::protocol(name, 10).ordered_links().main(),
         "unordered" => streamer::Streamer::protocol(name, 0).main(),
-        #[cfg(feature = "seeded-std")]
-        "gambler" => Protocol::new(name, 3, gambler::Gambler::new).main(),
+        "gambler" => {
+            let protocol = Protocol::new(name, 3, gambler::Gambler::new);
+            // Its tests judge only whether runs repeat.
+            #[cfg(feature = "sim")]
+            let protocol = protocol.allow_warning("judges: no-judges");
+            protocol.main()
+        }
+        "lazy-maps" => lazy_map::lazy_maps().main(),
         "surveyor" => Protocol::new(name, 3, |_| surveyor::Surveyor::default()).main(),
         "template" => Protocol::new("template", 3, |_| template::RegisterNode::default()).main(),
         "fixed" => {

@@ -35,8 +35,7 @@ fn a_protocol_without_clients_runs_locally_and_takes_no_calls() {
 }
 
 #[test]
-#[cfg(feature = "seeded-std")]
-fn seeded_std_leaves_a_real_node_its_randomness_and_time() {
+fn a_real_node_has_real_randomness_and_time() {
     let site = Site::new();
     let now = || std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos();
     let [one, other] = [(); 2].map(|()| {
@@ -49,5 +48,13 @@ fn seeded_std_leaves_a_real_node_its_randomness_and_time() {
         numbers
     });
     assert!(one.iter().all(|number| !other.contains(number)));
-    site.start_build("gambler", "run --seeds 0..5 --rerun 100 --jobs 1").ends(0, "HELD");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_bundle_that_differs_in_a_new_process_is_not_called_the_same() {
+    let site = Site::new();
+    let report =
+        site.start_build("lazy-maps", "run --seeds 0..100 --rerun 0 --jobs 1").ends(3, "NOT THE SAME");
+    assert!(report.contains("the replay of its bundle in a new process"), "{report}");
 }

@@ -70,9 +70,9 @@ fn an_unusable_program_is_an_error_and_no_verdict() {
     check("ordered", &build("unordered"), "", 2, &["differs from this build in `ordered_links`"]);
 }
 
-#[cfg(feature = "seeded-std")]
+#[cfg(target_os = "linux")]
 #[test]
-fn seeded_std_reaches_old_nodes() {
+fn old_nodes_have_seeded_randomness_and_clocks() {
     check("gambler", &build("gambler"), "--rerun 100", 0, &["12 run twice, byte for byte the same"]);
 }
 

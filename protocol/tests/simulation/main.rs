@@ -15,6 +15,7 @@ mod gossip;
 mod guild;
 mod handshakes;
 mod judges;
+mod lease;
 mod libraries;
 mod links;
 mod lost_data;

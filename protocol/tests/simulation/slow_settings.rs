@@ -212,8 +212,7 @@ fn an_unknown_setting_cannot_be_always_drawn() {
     _ = slow_set(1, 1, None).always_drawn("intervall");
 }
 
-#[cfg(feature = "seeded-std")]
 #[test]
-fn control_runs_work_within_a_run_with_seeded_std() {
+fn control_runs_work_within_a_seeded_run() {
     is_only_slow(with_set_clients(slow_set(60_000, 1 << 20, Some(TICK_MILLIS))));
 }

@@ -1,8 +1,9 @@
-//! Bundles with caught panics that release 0.1.7 has written. A change of this protocol would change their traces.
+//! Bundles that release 0.1.7 has written. A change of their protocols would change their traces.
 
 mod task;
 
 use crate::commands::command;
+use crate::lease::{LeaseHolder, leases};
 use seedfast_protocol::prelude::*;
 use seedfast_testkit::pins::assert_replay_pinned;
 use std::panic::catch_unwind;
@@ -61,4 +62,11 @@ fn a_bundle_that_ended_at_a_caught_panic_still_does() {
 #[test]
 fn a_bundle_that_ran_past_a_caught_panic_keeps_its_later_failure() {
     assert_pinned(tasks(), "tolerated-panic-0.1.7.repro");
+}
+
+/// The program that wrote this bundle read the real clock, by which no lease expired.
+#[test]
+fn a_bundle_that_ran_with_the_real_clocks_of_std_keeps_its_trace() {
+    let few_ticks = |nodes: &[&LeaseHolder]| nodes.iter().all(|node| node.ticks < 15);
+    assert_pinned(leases().invariant("few ticks", few_ticks), "real-clocks-0.1.7.repro");
 }

@@ -215,29 +215,49 @@ fn sockets_and_threads_name_the_host_even_if_their_errors_are_ignored() {
 }
 
 #[test]
-#[cfg(all(feature = "seeded-std", target_os = "linux"))]
-fn seeded_std_refuses_a_socket_before_it_exists() {
+#[cfg(target_os = "linux")]
+fn a_socket_is_refused_before_it_exists() {
     let protocol = running!(|_| { assert!(std::net::UdpSocket::bind("127.0.0.1:0").is_err()) });
     assert!(violation_of(&protocol, "panic").contains("seedfast-host"));
 }
 
 #[test]
-#[cfg(all(feature = "seeded-std", target_os = "linux"))]
+#[cfg(target_os = "linux")]
 #[expect(clippy::disallowed_methods, reason = "the test is about threads")]
-fn seeded_std_drops_a_node_on_the_thread_that_has_run_it() {
+fn a_node_is_dropped_on_the_thread_that_has_run_it() {
     static DROPS_ON_OWNER: AtomicI64 = AtomicI64::new(0);
+    static DROPS_ELSEWHERE: AtomicI64 = AtomicI64::new(0);
     struct ThreadGuard(std::thread::ThreadId);
     impl Drop for ThreadGuard {
         fn drop(&mut self) {
-            DROPS_ON_OWNER.fetch_add((self.0 == std::thread::current().id()).into(), Relaxed);
+            let is_owner = self.0 == std::thread::current().id();
+            let drops = if is_owner { &DROPS_ON_OWNER } else { &DROPS_ELSEWHERE };
+            drops.fetch_add(1, Relaxed);
         }
     }
     let protocol = running!(|_| {
         let guard = ThreadGuard(std::thread::current().id());
         tokio::task::spawn_local(async move { (std::future::pending::<()>().await, guard) })
     });
-    assert_holds(protocol.faults(&[]), 1);
-    assert!(DROPS_ON_OWNER.load(Relaxed) >= 2);
+    // The first seed runs on the worker, and the second on a thread of its own.
+    command(protocol.faults(&[]), "run --jobs 1 --seeds", "0..3", 0);
+    assert!(DROPS_ON_OWNER.load(Relaxed) >= 4);
+    assert_eq!(DROPS_ELSEWHERE.load(Relaxed), 0);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn only_a_node_that_reads_the_clock_of_std_itself_gets_a_note() {
+    let report = |protocol: AsyncCases| command(protocol.faults(&[]), "run --jobs 1 --seeds", "0..3", 0);
+    let plain = report(running!(|_| { sleep(TICK).await }));
+    assert!(!plain.contains("may not replay"), "{plain}");
+    async fn read_clock() {
+        sleep(TICK).await;
+        _ = std::time::UNIX_EPOCH.elapsed();
+    }
+    for reader in [running!(|_| { read_clock().await }), running!(|_| { tokio::spawn(read_clock()) })] {
+        assert!(report(reader).contains("clocks of std: n"));
+    }
 }
 
 #[test]

@@ -71,7 +71,7 @@ pub use explore::requests::{
 pub use internals::{before_deadline, clipped, load_scenario_file, set_deadline, without_advice};
 pub use report::notes::add_note;
 pub use report::time_scale::TimeScale;
-pub use report::{mismatch_advice, set_mismatch_advice, set_seeded_std};
+pub use report::{mismatch_advice, set_mismatch_advice, set_unseeded_std};
 pub use run::events::matches_words;
 pub use run::execute::{execute, run};
 pub use run::extra_runs::extra_run;
@@ -82,7 +82,7 @@ pub use run::known::{
 pub use run::monitor::{ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition};
 pub use run::pool::{PooledRun, RunPool, run_one};
 pub use run::template::template;
-pub use run::threads::WorkerThreads;
+pub use run::threads::{WorkerThreads, is_worker_thread};
 pub use run::trial::Trial;
 pub use show::CAUGHT_PANIC_LEVEL;
 pub use show::recorded::{DescribedEvent, recorded_page};

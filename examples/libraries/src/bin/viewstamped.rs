@@ -1,4 +1,4 @@
-//! viewstamped-replication, which has no disk. It uses `thread_rng`, random UUIDs and `HashMap`, so it needs `seeded-std`.
+//! viewstamped-replication, which has no disk. It uses `thread_rng`, random UUIDs and `HashMap`, which follow the seed.
 
 use adapters::{MapRequest, MapResponse, ReplicatedMap, registers, to_bytes};
 use seedfast::{decode, prelude::*};

@@ -53,7 +53,7 @@ impl CaughtPanics {
             .unwrap_or_default()
     }
 
-    pub(in crate::simulation) fn evidence(&self, evidence: &mut Evidence) {
+    pub(super) fn evidence(&self, evidence: &mut Evidence) {
         if let Some(what) = self.first.get() {
             add_note(evidence, "caught panic", what).count("seeds", 1);
         }

@@ -3,24 +3,24 @@
 mod caught;
 pub(crate) mod lines;
 #[cfg_attr(
-    not(all(
-        feature = "seeded-std",
-        target_os = "linux",
-        any(target_arch = "x86_64", target_arch = "aarch64")
-    )),
+    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"), not(miri))),
     path = "unseeded.rs"
 )]
 mod sys_seeded;
+mod uses;
 
 use caught::CaughtPanics;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::random::{Random, mix};
 use seedfast_boundary::{Input, Instant, Kind, NodeId, Now, Outbox, Process, WallTime};
+use seedfast_campaign::add_note;
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{ClockCopy, HostedRunOptions, ProcessCreation, ProcessHost, WALL_EPOCH};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use sys_seeded::{SeededThread, reseed};
+use sys_seeded::{OBSTACLE, SeededThread, reseed};
+use uses::StdUsers;
 
 #[derive(Default)]
 pub(crate) struct LibraryHost {
@@ -32,6 +32,7 @@ pub(crate) struct LibraryHost {
     /// Each with the distance from the world's monotonic clock to that of the process.
     clocks: RefCell<BTreeMap<NodeId, (ClockCopy, u64)>>,
     pub(super) panics: CaughtPanics,
+    pub(super) std_users: StdUsers,
     pub(super) options: Cell<HostedRunOptions>,
 }
 
@@ -39,20 +40,38 @@ impl LibraryHost {
     /// Creates a host, and a scene within it, because judges and workloads may use a library too.
     pub(super) fn around<T>(
         seed: u64,
+        are_clocks_still: bool,
         scene: impl FnOnce(Rc<Self>) -> Result<T, String>,
     ) -> Result<T, String> {
-        if cfg!(feature = "seeded-std") {
-            seedfast_campaign::set_seeded_std();
+        let thread = SeededThread::start(are_clocks_still)?;
+        if thread.is_none() {
+            seedfast_campaign::set_unseeded_std(OBSTACLE);
         }
-        let host = Rc::new(LibraryHost {
-            thread: SeededThread::start()?,
-            client_seed: mix(seed).into(),
-            ..Self::default()
-        });
-        <dyn ProcessHost>::call(&*host, || {
+        let host = Rc::new(LibraryHost { thread, client_seed: mix(seed).into(), ..Self::default() });
+        host.enter(|| {
             host.begin_client_turn(Instant::ZERO);
             scene(host.clone())
         })
+    }
+
+    /// Runs `work` on the thread of the run. A turn is nearly always there already, and then pays for no indirect call.
+    #[inline]
+    pub(super) fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
+        match &self.thread {
+            Some(thread) if !thread.is_working() => <dyn ProcessHost>::call(self, work),
+            Some(_) | None => work(),
+        }
+    }
+
+    pub(super) fn evidence(&self, evidence: &mut Evidence) {
+        self.panics.evidence(evidence);
+        self.std_users.evidence(evidence);
+        if self.thread.is_none() {
+            let text = format!(
+                "`Instant`, `SystemTime`, `rand`, `getrandom` and `HashMap` are real, so time in them hardly passes: {OBSTACLE}"
+            );
+            add_note(evidence, "not seeded", &text);
+        }
     }
 
     /// Clients have the true time.
@@ -98,7 +117,7 @@ impl ProcessHost for LibraryHost {
         create: &mut dyn FnMut() -> Box<dyn Process>,
     ) -> Box<dyn Process> {
         let mut seeds = Random::from_seed(!xxh3_64(&creation.entropy));
-        let process = <dyn ProcessHost>::call(&*self, || {
+        let process = self.enter(|| {
             reseed(seeds.next(), creation.now);
             if creation.is_described { lines::with_lines(create) } else { create() }
         });
@@ -108,7 +127,7 @@ impl ProcessHost for LibraryHost {
         // Each turn has a seed of its own. So what happens between turns, as when a report calls `describe_state`, has
         // no effect on the run.
         surrounded(process, move |process, now, input, out| {
-            <dyn ProcessHost>::call(&*self, || {
+            self.enter(|| {
                 reseed(seeds.next(), now);
                 process.turn(now, input, out);
             });

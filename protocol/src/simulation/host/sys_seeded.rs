@@ -1,8 +1,7 @@
-//! The feature `seeded-std`: a thread on which the randomness and the clocks of libc follow the seed.
+//! The randomness and the clocks of libc, which follow the seed within a run.
 //!
-//! This program defines `getrandom`, `syscall` and `clock_gettime`. They return simulated values only on a
-//! [`SeededThread`], which runs one scene and nothing else. So `serve`, the watchdog and all other threads get real
-//! values, and no thread-local generator, such as that of `rand`, carries its state out of a run or into one.
+//! This program defines `getrandom`, `syscall` and `clock_gettime`. They return simulated values only while a
+//! [`SeededThread`] runs a scene. So `serve`, the watchdog and all other threads get real values.
 #![expect(unsafe_code, reason = "functions of libc are replaced")]
 #![expect(
     clippy::disallowed_types,
@@ -10,169 +9,148 @@
     reason = "this is what makes them deterministic"
 )]
 
+mod sys_thread;
+
+pub(super) use sys_thread::SeededThread;
+
+use super::uses::StdUsage;
 use libc::{c_int, c_long, c_uint, c_void};
 use seedfast_boundary::Now;
 use seedfast_boundary::random::Random;
-use seedfast_sim::CarriedPanic;
-use seedfast_typed::STACK_BYTES;
 use std::arch::{asm, global_asm};
 use std::cell::Cell;
-use std::hash::RandomState;
-use std::io::Write;
-use std::sync::Once;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread::{self, JoinHandle};
 use std::time::SystemTime;
 use std::{mem, ptr};
 
-const NANOS: i64 = 1_000_000_000;
+/// Why a run has no [`SeededThread`].
+pub(super) const OBSTACLE: &str = "this program also links seedfast-host, or another `clock_gettime`";
 
-// None has a destructor, so they can be read at any time, also by an allocator.
+const NANOS: i64 = 1_000_000_000;
+/// The nanoseconds by which each reading moves clocks that are [still](SeedingState::are_clocks_still).
+const READING_NANOS: i64 = 1_000;
+
+/// What the functions of this module return on one thread.
+struct SeedingState {
+    /// What the clocks read; `None` outside of a run.
+    clocks: Cell<Option<Now>>,
+    /// Whether the clocks ignore simulated time, as real ones do during a run of a few milliseconds.
+    are_clocks_still: Cell<bool>,
+    clock_readings: Cell<u64>,
+    seed: Cell<u64>,
+    /// The place of the keys of the next `RandomState`; null if it is unknown.
+    hash_keys: Cell<*mut [u64; 2]>,
+    saved_keys: Cell<Option<[u64; 2]>>,
+    /// Whether a thread-local may have state that a new thread lacks, such as the generator of `rand`.
+    is_tainted: Cell<bool>,
+}
+
 thread_local! {
-    /// What the clocks read; `None` on all other threads.
-    static CLOCKS: Cell<Option<Now>> = const { Cell::new(None) };
-    static SEED: Cell<u64> = const { Cell::new(0) };
-    static HASH_KEYS: Cell<*mut [u64; 2]> = const { Cell::new(ptr::null_mut()) };
-    static SAVED_KEYS: Cell<Option<[u64; 2]>> = const { Cell::new(None) };
+    // It has no destructor, so it can be read at any time, also by an allocator.
+    static STATE: SeedingState = const {
+        SeedingState {
+            clocks: Cell::new(None),
+            are_clocks_still: Cell::new(false),
+            clock_readings: Cell::new(0),
+            seed: Cell::new(0),
+            hash_keys: Cell::new(ptr::null_mut()),
+            saved_keys: Cell::new(None),
+            is_tainted: Cell::new(false),
+        }
+    };
+}
+
+impl SeedingState {
+    #[inline]
+    fn read_hash_keys(&self) -> Option<[u64; 2]> {
+        let place = self.hash_keys.get();
+        // SAFETY: these are two integers in a `Cell` of this thread.
+        (!place.is_null()).then(|| unsafe { place.read_unaligned() })
+    }
+
+    #[inline]
+    fn write_hash_keys(&self, keys: [u64; 2]) {
+        let place = self.hash_keys.get();
+        if !place.is_null() {
+            // SAFETY: these are two integers in a `Cell` of this thread.
+            unsafe { place.write_unaligned(keys) };
+        }
+    }
 }
 
 /// Saves the keys of the next hash map, before code that only a replay runs. Its maps would change the order of the
 /// later ones of the turn.
 pub(super) fn save_hash_keys() {
-    if !HASH_KEYS.get().is_null() {
-        // SAFETY: these are two integers in a `Cell` of this thread.
-        SAVED_KEYS.set(Some(unsafe { HASH_KEYS.get().read_unaligned() }));
-    }
+    STATE.with(|state| state.saved_keys.set(state.read_hash_keys()));
 }
 
 pub(super) fn restore_hash_keys() {
-    if let Some(keys) = SAVED_KEYS.take() {
-        // SAFETY: they were read from this place.
-        unsafe { HASH_KEYS.get().write_unaligned(keys) };
-    }
-}
-
-/// Sets the randomness and the time from now on, if this is a seeded thread.
-pub(super) fn reseed(seed: u64, now: Now) {
-    if CLOCKS.get().is_none() {
-        return;
-    }
-    let mut random = Random::from_seed(seed);
-    CLOCKS.set(Some(now));
-    SEED.set(random.next());
-    if !HASH_KEYS.get().is_null() {
-        // SAFETY: these are two integers in a `Cell` of this thread.
-        unsafe { HASH_KEYS.get().write_unaligned([random.next(), random.next()]) };
-    }
-}
-
-/// Work whose owner waits until it is done.
-struct LentWork(&'static mut dyn FnMut());
-
-// SAFETY: the two threads never run at once, so they cannot race for what the work refers to.
-unsafe impl Send for LentWork {}
-
-pub(super) struct SeededThread {
-    /// `None` ends the thread.
-    work: Sender<Option<LentWork>>,
-    results: Receiver<Option<CarriedPanic>>,
-    handle: Option<JoinHandle<()>>,
-    is_working: Cell<bool>,
-}
-
-impl SeededThread {
-    pub(super) fn start() -> Result<Option<Self>, String> {
-        let (work, lent) = channel();
-        let (done, results) = channel();
-        let thread = thread::Builder::new().name("seeded run".to_owned()).stack_size(STACK_BYTES);
-        let handle = thread.spawn(move || {
-            CLOCKS.set(Some(Now::default()));
-            warn_if_overridden();
-            find_hash_keys();
-            while let Ok(Some(LentWork(work))) = lent.recv() {
-                let _ = done.send(CarriedPanic::of(work));
-            }
-        });
-        let handle =
-            handle.map_err(|why| format!("its thread cannot be started ({why}): use fewer --jobs"))?;
-        Ok(Some(SeededThread { work, results, handle: Some(handle), is_working: Cell::new(false) }))
-    }
-
-    /// Runs `work` on the thread, which may be this one already.
-    pub(super) fn run(&self, work: &mut dyn FnMut()) {
-        if self.is_working.replace(true) {
-            return work();
-        }
-        // SAFETY: this function returns only after the work has.
-        let work = unsafe { mem::transmute::<&mut dyn FnMut(), &'static mut dyn FnMut()>(work) };
-        self.work.send(Some(LentWork(work))).expect("the thread ends only when it is dropped");
-        let panic = self.results.recv().expect("the thread catches panics");
-        self.is_working.set(false);
-        if let Some(panic) = panic {
-            panic.resume();
-        }
-    }
-}
-
-impl Drop for SeededThread {
-    /// Waits for the destructors of the thread-locals. A node may share an `Rc` with one, as with `ThreadRng`.
-    fn drop(&mut self) {
-        let _ = self.work.send(None);
-        let _ = self.handle.take().map(JoinHandle::join);
-    }
-}
-
-fn warn_if_overridden() {
-    static CHECK: Once = Once::new();
-    CHECK.call_once(|| {
-        if SystemTime::now() != SystemTime::UNIX_EPOCH {
-            let _ = writeln!(
-                std::io::stderr(),
-                "note: the feature `seeded-std` has no effect, because other code in this program defines `clock_gettime`, as seedfast-host does: test the protocol in a program of its own"
-            );
+    STATE.with(|state| {
+        if let Some(keys) = state.saved_keys.take() {
+            state.write_hash_keys(keys);
         }
     });
 }
 
-/// Finds the keys of `RandomState` among the thread-locals, by their value.
-///
-/// The standard library draws them once for a thread, and adds 1 for each new map. Unless each turn replaces them, a
-/// map that only a report creates would change the order of all later ones. If a later standard library stores them
-/// differently, they are not found, and still follow from the seed.
-fn find_hash_keys() {
-    unsafe extern "C" fn search(module: *mut libc::dl_phdr_info, _: usize, keys: *mut c_void) -> c_int {
-        // SAFETY: libc passes a loaded module, whose thread-locals have the size that its header gives.
-        unsafe {
-            let module = &*module;
-            let headers = std::slice::from_raw_parts(module.dlpi_phdr, module.dlpi_phnum.into());
-            if let Some(header) = headers.iter().find(|header| header.p_type == libc::PT_TLS)
-                && !module.dlpi_tls_data.is_null()
-            {
-                HASH_KEYS.set(libc::memmem(module.dlpi_tls_data, header.p_memsz as usize, keys, 16).cast());
-            }
+/// Sets the randomness and the time from now on, if this thread is within a run.
+#[inline]
+pub(super) fn reseed(seed: u64, now: Now) {
+    STATE.with(|state| {
+        if state.clocks.get().is_none() {
+            return;
         }
-        c_int::from(!HASH_KEYS.get().is_null())
-    }
-    let mut random = Random::from_seed(SEED.get());
-    let mut keys = [random.next().wrapping_add(1), random.next()];
-    std::hint::black_box(RandomState::new());
-    // SAFETY: `search` reads the 16 bytes of `keys`.
-    unsafe { libc::dl_iterate_phdr(Some(search), keys.as_mut_ptr().cast()) };
+        if !state.are_clocks_still.get() {
+            state.clocks.set(Some(now));
+        }
+        let mut random = Random::from_seed(seed);
+        state.seed.set(random.next());
+        state.write_hash_keys([random.next(), random.next()]);
+    });
+}
+
+#[inline]
+pub(super) fn usage() -> StdUsage {
+    STATE.with(|state| StdUsage {
+        clocks: state.clock_readings.get(),
+        randomness: state.seed.get(),
+        maps: state.read_hash_keys().unwrap_or_default()[0],
+    })
+}
+
+/// Whether std calls the functions of this module. The linker prefers any other definition in the program.
+fn is_linked() -> bool {
+    static IS_LINKED: LazyLock<bool> = LazyLock::new(|| {
+        STATE.with(|state| {
+            let seed = state.seed.get();
+            state.clocks.set(Some(Now::default()));
+            let has_clocks = SystemTime::now() == SystemTime::UNIX_EPOCH;
+            let mut byte = 0_u8;
+            // SAFETY: it writes one byte.
+            unsafe { libc::getrandom((&raw mut byte).cast(), 1, 0) };
+            state.clocks.set(None);
+            has_clocks && state.seed.get() != seed
+        })
+    });
+    *IS_LINKED
 }
 
 unsafe extern "C" fn getrandom(to: *mut u8, length: usize, flags: c_uint) -> c_long {
     // The crate getrandom probes with a length of 0, once in a process. That must not move the stream.
-    if CLOCKS.get().is_none() || length == 0 {
+    if STATE.with(|state| state.clocks.get().is_none()) || length == 0 {
+        // A thread-local generator may keep these bytes. Only std passes flags, for the keys that each turn replaces.
+        if length > 0 && flags == 0 {
+            STATE.with(|state| state.is_tainted.set(true));
+        }
         // SAFETY: the caller keeps the contract of the system call.
         return unsafe { real_syscall(libc::SYS_getrandom, [to as usize, length, flags as usize, 0, 0, 0]) };
     }
-    let mut random = Random::from_seed(SEED.get());
+    let mut random = Random::from_seed(STATE.with(|state| state.seed.get()));
     for at in (0..length).step_by(8) {
         // SAFETY: the caller passes `length` writable bytes.
         unsafe { to.add(at).copy_from(random.next().to_ne_bytes().as_ptr(), (length - at).min(8)) };
     }
-    SEED.set(random.next());
+    STATE.with(|state| state.seed.set(random.next()));
     length as c_long
 }
 
@@ -198,7 +176,7 @@ unsafe extern "C" fn syscall(
 
 unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, to: *mut libc::timespec) -> c_int {
     use libc::{CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_MONOTONIC_COARSE, CLOCK_MONOTONIC_RAW};
-    let nanos = match (CLOCKS.get(), clock) {
+    let nanos = match (STATE.with(|state| state.clocks.get()), clock) {
         (Some(now), libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI) => now.wall.0,
         (Some(now), CLOCK_MONOTONIC | CLOCK_MONOTONIC_COARSE | CLOCK_MONOTONIC_RAW | CLOCK_BOOTTIME) => {
             now.monotonic.as_nanos().try_into().unwrap_or(i64::MAX)
@@ -206,9 +184,21 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, to: *mut libc::timesp
         // SAFETY: the caller keeps the contract of libc's function.
         _ => return unsafe { real_clock_gettime(clock, to) },
     };
+    let nanos = nanos.saturating_add(STATE.with(count_reading));
     // SAFETY: the caller passes a writable `timespec`.
     unsafe { to.write(libc::timespec { tv_sec: nanos.div_euclid(NANOS), tv_nsec: nanos.rem_euclid(NANOS) }) };
     0
+}
+
+/// Counts a reading of the clocks, and returns the nanoseconds to add to it.
+fn count_reading(state: &SeedingState) -> i64 {
+    #[cfg(feature = "tokio-node")]
+    if crate::tokio_node::executor::is_scheduling() {
+        return 0;
+    }
+    state.clock_readings.update(|readings| readings + 1);
+    // A loop that waits for a still clock has to end, as it did with a real one.
+    if state.are_clocks_still.get() { state.clock_readings.get() as i64 * READING_NANOS } else { 0 }
 }
 
 /// Tokio binds or connects a socket before it notices that it has no driver. So a simulated node would reach the real
@@ -217,7 +207,7 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, to: *mut libc::timesp
 unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
     // SAFETY: the system call takes no pointer, and every thread has its `errno`.
     unsafe {
-        if CLOCKS.get().is_some() && crate::tokio_node::refusals::refuses_socket() {
+        if STATE.with(|state| state.clocks.get().is_some()) && crate::tokio_node::refusals::refuses_socket() {
             *libc::__errno_location() = libc::EACCES;
             return -1;
         }
@@ -259,17 +249,21 @@ unsafe fn real_syscall(number: c_long, [a, b, c, d, e, f]: [usize; 6]) -> c_long
     result
 }
 
-/// Defines weak symbols. Cargo may unify this feature into a program in which the model of Linux has the same names,
-/// and that program must still link.
+/// Defines weak symbols, because the model of Linux has the same names, and a program with both must still link.
+///
+/// Fat LTO puts both into one object, where a second definition is an error even if it is weak. It joins crates in the
+/// order of their names, so the mark of `seedfast-kernel` precedes this code.
 macro_rules! export {
     ($jump:literal: $($name:ident)*) => {$(
         global_asm!(
+            ".ifndef .Lseedfast_kernel_names",
             ".pushsection .text",
             ".balign 16",
             concat!(".weak ", stringify!($name)),
             concat!(".type ", stringify!($name), ", %function"),
             concat!(stringify!($name), ": ", $jump, " {}"),
             ".popsection",
+            ".endif",
             sym $name,
         );
     )*};

@@ -32,7 +32,6 @@ fn limit_word(limit: NodeLimit) -> [String; 1] {
 impl TurnSupport for SimulationSpec {
     fn describe(&self, description: &mut BuildDescription) {
         let assumptions = &self.assumptions;
-        description.set_flag(key::SEEDED_STD, cfg!(feature = "seeded-std"));
         description.set_flag(key::SAFE_WITH_ANY_TIMING, assumptions.is_safe_with_any_timing);
         description.set(key::FAULTS, self.processes.faults.families.iter().map(variant_name));
         description.set(key::SIZES, &assumptions.sizes);
@@ -52,7 +51,7 @@ impl TurnSupport for SimulationSpec {
     }
 
     fn host_run(&self, seed: u64, run: &mut dyn FnMut(NodeEnclosure<'_>)) -> Result<(), String> {
-        LibraryHost::around(seed, |host| {
+        LibraryHost::around(seed, false, |host| {
             run(&|node, create| {
                 let creation =
                     ProcessCreation { now: node.now, entropy: node.entropy, is_described: node.is_described };
@@ -79,12 +78,6 @@ fn check_compatible(new: &BuildDescription, old: &BuildDescription) -> Result<()
     }
     if new.has(key::ORDERED_LINKS) != old.has(key::ORDERED_LINKS) {
         return Err("differs from this build in `ordered_links`, so their nodes refuse each other".to_owned());
-    }
-    if cfg!(feature = "seeded-std") && !old.has(key::SEEDED_STD) {
-        return Err(
-            "lacks the seeded randomness and clocks of this build: build it with the features `sim` and `seeded-std`"
-                .to_owned(),
-        );
     }
     let [shapes, old_shapes] =
         [new, old].map(|build| build.get(key::SHAPES).unwrap_or_default().parse::<TypeShapes>());

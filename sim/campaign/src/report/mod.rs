@@ -34,7 +34,6 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The paths of written bundles, by their keys.
 pub(crate) type Saved = BTreeMap<String, PathBuf>;
@@ -124,12 +123,11 @@ fn how_to_replay(scenario: &str, seed: u64, paint: Paint, again: ReplayHint<'_>)
     text
 }
 
-/// A feature of this crate would have it compiled twice, so a protocol reports its own.
-static HAS_SEEDED_STD: AtomicBool = AtomicBool::new(false);
+static SEEDING_OBSTACLE: OnceLock<&str> = OnceLock::new();
 
-/// Notes that this program has the feature `seeded-std`, so that no report recommends it.
-pub fn set_seeded_std() {
-    HAS_SEEDED_STD.store(true, Ordering::Relaxed);
+/// Notes why the randomness and the clocks of std do not follow the seed in this program, for the reports of mismatches.
+pub fn set_unseeded_std(obstacle: &'static str) {
+    SEEDING_OBSTACLE.get_or_init(|| obstacle);
 }
 
 static MISMATCH_ADVICE: OnceLock<&str> = OnceLock::new();
@@ -150,12 +148,13 @@ pub(crate) fn suspects(origin: Option<Origin>) -> String {
         "thread_rng, the order of a HashMap, Instant::now, an address, a static, the environment";
     const UNSEEDED: &str = "statics, addresses, threads and files,\n  and thus not fastrand, ahash, hashbrown's default hasher \
         or tokio::select! outside a `TokioNode` (docs/protocols/libraries.md)";
-    let seeded = match HAS_SEEDED_STD.load(Ordering::Relaxed) {
-        true => "`seeded-std` is on; it works only on Linux, and cannot cover",
-        false => {
-            "for a library in a `Protocol`, enable the feature `seeded-std` of seedfast-protocol: on Linux, rand, \
-             getrandom,\n  HashMap, Instant and SystemTime then follow the seed; it cannot cover"
+    let seeded = match SEEDING_OBSTACLE.get() {
+        Some(obstacle) => {
+            format!("rand, getrandom, HashMap, Instant and SystemTime are not seeded here: {obstacle};\n  seeding also cannot cover")
         }
+        None => "in a `Protocol`, rand, getrandom, HashMap, Instant and SystemTime follow the seed, unless an old program \
+                 lacks that;\n  seeding cannot cover"
+            .to_owned(),
     };
     let (what, remedy) = match origin {
         Some(Origin::Process) => (

@@ -4,11 +4,21 @@
 
 use crate::base::stack::scenario_thread;
 use seedfast_sim::{BTreeMap, TreeEntry};
+use std::cell::Cell;
 use std::io;
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 
 type ThreadWork = Box<dyn FnOnce() + Send>;
+
+thread_local! {
+    static IS_WORKER: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether this thread is one of [`WorkerThreads`], which run nothing but scenarios.
+pub fn is_worker_thread() -> bool {
+    IS_WORKER.get()
+}
 
 /// Numbered threads, which end once all clones of this are dropped and their work is done.
 #[derive(Clone, Default)]
@@ -21,7 +31,10 @@ impl WorkerThreads {
         if let TreeEntry::Vacant(place) = threads.entry(number) {
             let (sender, queue) = mpsc::channel::<ThreadWork>();
             let thread = scenario_thread(format!("worker {number}"));
-            thread.spawn(move || queue.into_iter().for_each(|work| work()))?;
+            thread.spawn(move || {
+                IS_WORKER.set(true);
+                queue.into_iter().for_each(|work| work());
+            })?;
             place.insert(sender);
         }
         threads[&number].send(Box::new(work)).map_err(|_| io::Error::other("its thread has panicked"))

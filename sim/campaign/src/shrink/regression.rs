@@ -47,6 +47,7 @@ pub fn judge_bundle(scenarios: &[&'static dyn Scenario], text: &str) -> Result<O
     bundle.plan.schedule.check().map_err(|why| {
         UserError::new(format!("the bundle's plan cannot be run: {why}; correct it by hand"))
     })?;
+    let bundle = bundle.with_its_clocks(scenario);
     let plan = bundle.plan.clone();
     with_large_stack(|| execute::execute(&mut World::new(), scenario, bundle.seed, &plan, &mut NoTrace))
 }

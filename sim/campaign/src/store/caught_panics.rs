@@ -9,10 +9,13 @@ use seedfast_sim::{Plan, PlanKey};
 /// What the verdicts of 0.1.7 say of a caught panic.
 const CAUGHT_REMARK: &str = "the node has caught this panic";
 
+pub(super) fn is_of_protocol(plan: &Plan) -> bool {
+    plan.has(&PlanKey::LogCheckpointInterval) || plan.has(&PlanKey::Directed)
+}
+
 /// Whether a protocol may have drawn this plan without the check. One with the check also required readiness.
 pub(super) fn predates_check(plan: &Plan) -> bool {
-    let is_of_protocol = plan.has(&PlanKey::LogCheckpointInterval) || plan.has(&PlanKey::Directed);
-    is_of_protocol && !plan.has(&PlanKey::EndsReady)
+    is_of_protocol(plan) && !plan.has(&PlanKey::EndsReady)
 }
 
 /// Whether a bundle of format 8 or earlier may have run past a caught panic. The plan of an exploration never requires

@@ -15,6 +15,7 @@ mod replaced;
 pub mod scenario_files;
 mod scenario_source;
 pub(crate) mod scenarios;
+mod still_clocks;
 pub(crate) mod target;
 pub(crate) mod written_plan;
 pub(crate) mod written_times;

@@ -118,6 +118,7 @@ fn of_bundle(scenario: &'static dyn Scenario, bundle: Bundle, what: &str) -> Res
     bundle.plan.schedule.check().map_err(|why| {
         UserError::new(format!("{what}: its plan cannot be run: {why}; correct it by hand"))
     })?;
+    let bundle = bundle.with_its_clocks(scenario);
     Ok(ReplayTarget { scenario, seed: bundle.seed, plan: bundle.plan.clone(), bundle: Some(bundle) })
 }
 

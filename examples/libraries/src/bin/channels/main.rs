@@ -1,6 +1,6 @@
 //! Two ends of a reliable channel for messages. Each sends numbered messages without end, and the first ones have to arrive once.
 //!
-//! The libraries read the clock of std, which `seeded-std` makes that of the node.
+//! The libraries read the clock of std, which a simulation makes that of the node.
 
 mod laminar;
 mod renet;

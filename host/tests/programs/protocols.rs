@@ -1,0 +1,25 @@
+//! A `Protocol` in the same program as the model of Linux. Both define names of libc, and the model's take precedence.
+
+use seedfast_protocol::prelude::*;
+use seedfast_sim::World;
+use seedfast_sim::trace::NoTrace;
+
+struct IdleNode;
+
+impl TypedProcess for IdleNode {
+    type Message = ();
+
+    fn start(&mut self, _: &Start, _: &mut Context<'_, Self>) {}
+
+    fn receive(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
+}
+
+#[test]
+fn a_protocol_runs_and_reports_what_is_not_seeded() {
+    let protocol = Protocol::without_clients("idle", 1, |_| IdleNode);
+    let outcome =
+        seedfast_campaign::execute(&mut World::new(), &protocol, 0, &protocol.plan(0), &mut NoTrace).unwrap();
+    assert_eq!(outcome.broken, None);
+    let (_, note) = outcome.evidence.subjects()["note on not seeded"].example().unwrap();
+    assert!(note.contains("`Instant`") && note.contains("links seedfast-host"), "{note}");
+}
