@@ -2,9 +2,9 @@
 
 use super::settings::repository;
 use super::sources::{collect, names_in, pattern, port, read, route, uses_http};
-use super::{CLUSTER_FILE, ClusterDraft, machine, quoted_array};
+use super::{CLUSTER_FILE, ClusterDraft, machine, quoted, quoted_array};
 use seedfast_containers::compose::{
-    ComposeFiles, ComposeRequest, ComposeService, examine, join_path, omissions,
+    ComposeFiles, ComposeRequest, ComposeService, examine, join_path, named_files, omissions,
 };
 use seedfast_languages::projects::ProjectKind;
 use std::path::Path;
@@ -117,11 +117,39 @@ pub(super) fn archives(project: &Path) -> Vec<String> {
     names
 }
 
+/// Returns the files that `COMPOSE_FILE` selects for a project.
+pub(super) fn selected_files(project: &Path) -> Vec<String> {
+    named_files(&mut ProjectDirectory(project))
+}
+
+/// Returns what `docker compose` would read in a directory, and the value of the key `compose` for that.
+fn request(project: &Path) -> Option<(ComposeRequest, String)> {
+    let mut request = ComposeRequest::default();
+    request.files = selected_files(project);
+    let Some(first) = request.files.first() else {
+        let file = NAMES.into_iter().find(|name| project.join(name).is_file())?;
+        request.files.push(file.to_owned());
+        request.finds_override = true;
+        return Some((request, quoted(file)));
+    };
+    // An array is not followed by an override file, just as with the variable.
+    let files = quoted_array(&request.files);
+    let beside_first = join_path(".", &format!("{first}/../.env"));
+    if beside_first == ".env" || !project.join(".env").is_file() {
+        return Some((request, files));
+    }
+    // Compose reads both files, and that of the working directory has precedence.
+    request.env_files = vec![beside_first, ".env".to_owned()];
+    request.env_files.retain(|path| project.join(path).is_file());
+    let value = format!("{{ file = {files}, env_file = {} }}", quoted_array(&request.env_files));
+    Some((request, value))
+}
+
 pub(super) fn draft(project: &Path) -> Option<ClusterDraft> {
-    let file = NAMES.into_iter().find(|name| project.join(name).is_file())?;
-    let mut draft = ClusterDraft::new(format!("the Compose project of {file}"));
+    let (request, value) = request(project)?;
+    let mut draft = ClusterDraft::new(format!("the Compose project of {}", request.files.join(", ")));
     draft.settings +=
-        &format!("compose = \"{file}\"  # each service is a server, into which faults are injected\n");
+        &format!("compose = {value}  # each service is a server, into which faults are injected\n");
     let archives = archives(project);
     if !archives.is_empty() {
         draft.settings += &format!("images = {}\n", quoted_array(&archives));
@@ -133,9 +161,6 @@ pub(super) fn draft(project: &Path) -> Option<ClusterDraft> {
         draft.settings += "images = [\"images.tar\"]\n";
         draft.lacks.push("neither docker nor podman is installed: bring the images from another machine, with `docker save -o images.tar IMAGE..`".to_owned());
     }
-    let mut request = ComposeRequest::default();
-    request.files.push(file.to_owned());
-    request.finds_override = true;
     let mut targets = Vec::new();
     match examine(&request, &mut ProjectDirectory(project)) {
         Ok(loaded) => {

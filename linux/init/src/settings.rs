@@ -92,10 +92,18 @@ impl ProjectSettings {
         for name in TASK_FILES {
             settings.add_variables(assignments(&read(&project.join(name))), false);
         }
+        let selected = super::compose::selected_files(project);
+        for path in &selected {
+            // The paths in all of these files begin at the first.
+            let directory = selected[0].trim_end_matches(|letter| letter != '/');
+            settings.add_services(&outline(&read(&project.join(path)))["services"], directory);
+        }
         let directories = ["", "test/", "tests/", "docker/"].into_iter();
         for directory in directories.chain((!root.is_empty()).then_some(root)) {
             for name in names_in(&project.join(directory)) {
-                if pattern!(r"^(docker-)?compose.*\.ya?ml$").is_match(&name) && !name.contains("prod") {
+                let is_usual =
+                    pattern!(r"^(docker-)?compose.*\.ya?ml$").is_match(&name) && !name.contains("prod");
+                if is_usual && !selected.contains(&format!("{directory}{name}")) {
                     let file = outline(&read(&project.join(directory).join(name)));
                     settings.add_services(&file["services"], directory);
                 }

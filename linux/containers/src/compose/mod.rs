@@ -19,7 +19,7 @@ mod yaml;
 pub use long_form::join_path;
 pub use mounts::{ServiceMount, ServiceMountSource};
 pub use problems::{ComposeProblem, ServiceOmission, omissions};
-pub use project::{examine, load};
+pub use project::{examine, load, named_files};
 pub use service::{ComposeService, ServiceHealthCheck, ServiceLifecycle, ServiceNames, ServiceProcess};
 pub use variables::values_of_env_file;
 

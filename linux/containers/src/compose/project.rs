@@ -37,19 +37,23 @@ pub fn examine(request: &ComposeRequest, files: &mut dyn ComposeFiles) -> Compos
     read(request, files, true)
 }
 
+/// Returns the files that `COMPOSE_FILE` names in the user's shell, or else in the `.env` of the working directory.
+pub fn named_files(files: &mut dyn ComposeFiles) -> Vec<String> {
+    let mut loader = ProjectLoader::new(files, false);
+    // Reading the project reports a mistake in that file.
+    _ = loader.add_variables(&[], ".", &ComposePlace::default());
+    let separator = loader.variable("COMPOSE_PATH_SEPARATOR").filter(|separator| !separator.is_empty());
+    let list = loader.variable("COMPOSE_FILE").unwrap_or_default();
+    let paths = list.split(separator.as_deref().unwrap_or(":")).filter(|path| !path.is_empty());
+    paths.map(|path| loader.files.project_path(&join_path(".", path))).collect()
+}
+
 fn read(
     request: &ComposeRequest,
     files: &mut dyn ComposeFiles,
     checks_paths: bool,
 ) -> ComposeResult<ComposeProject> {
-    let mut loader = ProjectLoader {
-        files,
-        variables: VariableMap::new(),
-        of_included: BTreeMap::new(),
-        unset: BTreeSet::new(),
-        problems: ProblemList::default(),
-        checks_paths,
-    };
+    let mut loader = ProjectLoader::new(files, checks_paths);
     let mut project = ComposeProject::default();
     match read_services(request, &mut loader, &mut project) {
         Err(error) if loader.problems.found.is_empty() => return Err(error),
@@ -121,7 +125,18 @@ pub(super) struct ProjectLoader<'a> {
     unset: BTreeSet<String>,
 }
 
-impl ProjectLoader<'_> {
+impl<'a> ProjectLoader<'a> {
+    fn new(files: &'a mut dyn ComposeFiles, checks_paths: bool) -> Self {
+        ProjectLoader {
+            files,
+            variables: VariableMap::new(),
+            of_included: BTreeMap::new(),
+            unset: BTreeSet::new(),
+            problems: ProblemList::default(),
+            checks_paths,
+        }
+    }
+
     pub(super) fn variable(&mut self, name: &str) -> Option<String> {
         self.files.variable(name).or_else(|| self.variables.get(name).cloned())
     }
