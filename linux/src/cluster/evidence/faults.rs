@@ -55,7 +55,9 @@ impl FaultTimes {
             waiting.iter().any(|node| !with_history.contains(node))
                 || operations.iter().any(|(_, times)| times.contains(at))
         });
-        let faults = met.map(|(at, _)| self.drawn.iter().filter(|drawn| *drawn == at).count().max(1));
+        let mut drawn = BTreeMap::<Nanos, usize>::new();
+        self.drawn.iter().for_each(|at| *drawn.entry(*at).or_default() += 1);
+        let faults = met.map(|(at, _)| drawn.get(at).copied().unwrap_or(1));
         faults.sum::<usize>().min(self.drawn.len()) as u64
     }
 }

@@ -226,7 +226,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "judge" => programs::add_all(cluster, entry, ProgramRole::Judge, source)?,
         "spare" => rules::spare(cluster, entry)?,
         "roles" => entry.entries("[roles]")?.into_iter().try_fold(cluster, rules::add_role)?,
-        "rules" => entry.entries("[rules]")?.into_iter().try_fold(cluster, rules::add_rule)?,
+        "rules" => rules::add_rules(cluster, &entry.entries("[rules]")?)?,
         "judges" => entry.entries("[judges]")?.into_iter().try_fold(cluster, judges::add)?,
         "known" => entry
             .entries("[known] with \"reason\" = \"part of a kind\"")?

@@ -89,7 +89,26 @@ pub(super) fn add_role(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cl
     checked(cluster.role(entry.key, role), entry)
 }
 
-pub(super) fn add_rule(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {
+/// Adds rules under the keys of their entries. All are checked at once, because a script may have many thousands.
+pub(super) fn add_rules(mut cluster: Cluster, entries: &[TomlEntry<'_>]) -> ParseResult<Cluster> {
+    let earlier = cluster.faults.book.rules.len();
+    for entry in entries {
+        let rule = read_rule(&cluster, *entry)?;
+        cluster = cluster.rule(entry.key, rule);
+    }
+    let surface = cluster.fault_surface();
+    for (entry, (name, rule)) in entries.iter().zip(&cluster.faults.book.rules[earlier..]) {
+        let result = surface.check_rule(name, rule).and_then(|()| cluster.check_action(&surface, name, rule));
+        result.map_err(|why| entry.mistake(why))?;
+    }
+    drop(surface);
+    match entries.first() {
+        Some(first) => checked(cluster, *first),
+        None => Ok(cluster),
+    }
+}
+
+fn read_rule(cluster: &Cluster, entry: TomlEntry<'_>) -> ParseResult<FaultRule> {
     if let Some(shape) = entry.get("shape") {
         return Err(shape.mistake("a shape takes the place of its family, as in fault = \"bridge\""));
     }
@@ -103,9 +122,9 @@ pub(super) fn add_rule(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cl
         _ => return Err(entry.needs(&format!("a `fault`, as in {EXAMPLE}, or else an `action`"))),
     };
     for field in fields {
-        rule = steer(&cluster, rule, field)?;
+        rule = steer(cluster, rule, field)?;
     }
-    checked(cluster.rule(entry.key, rule), entry)
+    Ok(rule)
 }
 
 pub(super) fn of_faults(entry: TomlEntry<'_>) -> ParseResult<FaultRule> {

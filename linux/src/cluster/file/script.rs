@@ -146,6 +146,7 @@ pub(super) fn add(mut cluster: Cluster, table: TomlEntry<'_>) -> ParseResult<Clu
                 script.numbers = Some(numbers.collect::<ParseResult<_>>()?);
             }
             "steps" => {
+                let mut rules = Vec::new();
                 for (step, number) in entry.elements().into_iter().zip(1..) {
                     let at = step
                         .get("at")
@@ -153,12 +154,11 @@ pub(super) fn add(mut cluster: Cluster, table: TomlEntry<'_>) -> ParseResult<Clu
                     if step.get("kind").is_some() {
                         script.entries.push((StepTime::read(at)?, read_fault(step, &hosts)?));
                     } else {
-                        cluster = super::rules::add_rule(
-                            cluster,
-                            TomlEntry { key: &format!("{STEP}{number}"), ..step },
-                        )?;
+                        rules.push((format!("{STEP}{number}"), step));
                     }
                 }
+                let rules = Vec::from_iter(rules.iter().map(|(name, step)| TomlEntry { key: name, ..*step }));
+                cluster = super::rules::add_rules(cluster, &rules)?;
             }
             key => {
                 let mut all = json!(script.surroundings);

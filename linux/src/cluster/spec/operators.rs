@@ -6,6 +6,8 @@ use crate::cluster::{Cluster, ProgramSpec, strings};
 use crate::kernel::progress::{LastFaults, RunOperations, TestKind};
 use crate::kernel::{ClusterProgress, NodeSetup, ProgramRole};
 use crate::platform::ProgramMain;
+use seedfast_harness::RuleSurface;
+use seedfast_harness::rules::FaultRule;
 use seedfast_harness::sampler::{Draws, SECOND};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::sorting::SharedSort;
@@ -102,43 +104,50 @@ impl Cluster {
 
     /// Checks that the targets of each rule have its action.
     pub(crate) fn check_actions(&self) -> Result<(), String> {
-        for (name, rule) in &self.faults.book.rules {
-            let reads_finally =
-                |program: &ProgramSpec| matches!(program.role, ProgramRole::AfterHeal | ProgramRole::Judge);
-            if rule.is_last()
-                && !self.programs.iter().any(reads_finally)
-                && self.workloads.is_empty()
-                && self.crashes.audits.is_empty()
-                && self.tests().openings.is_empty()
-            {
-                return Err(format!(
-                    "the rule `{name}` precedes the final read, but there is none: add an `after_heal`"
-                ));
-            }
-            let Some(action) = rule.operator_action() else { continue };
-            let surface = self.fault_surface();
-            let is_own = matches!(action, OperatorAction::Run(_) | OperatorAction::Upgrade);
-            let has = |program: &ProgramSpec| {
-                program.role == ProgramRole::Server
-                    && (!is_own || program.own_actions().any(|own| own == *action))
-            };
-            if !self.programs.iter().any(has) {
-                return Err(match action {
-                    OperatorAction::Run(_) => format!(
-                        "the rule `{name}` has the unknown action `{action}`: write stop, start, restart, upgrade or \
+        let surface = self.fault_surface();
+        self.faults.book.rules.iter().try_for_each(|(name, rule)| self.check_action(&surface, name, rule))
+    }
+
+    pub(crate) fn check_action(
+        &self,
+        surface: &RuleSurface<'_>,
+        name: &str,
+        rule: &FaultRule,
+    ) -> Result<(), String> {
+        let reads_finally =
+            |program: &ProgramSpec| matches!(program.role, ProgramRole::AfterHeal | ProgramRole::Judge);
+        if rule.is_last()
+            && !self.programs.iter().any(reads_finally)
+            && self.workloads.is_empty()
+            && self.crashes.audits.is_empty()
+            && self.tests().openings.is_empty()
+        {
+            return Err(format!(
+                "the rule `{name}` precedes the final read, but there is none: add an `after_heal`"
+            ));
+        }
+        let Some(action) = rule.operator_action() else { return Ok(()) };
+        let is_own = matches!(action, OperatorAction::Run(_) | OperatorAction::Upgrade);
+        let has = |program: &ProgramSpec| {
+            program.role == ProgramRole::Server
+                && (!is_own || program.own_actions().any(|own| own == *action))
+        };
+        if !self.programs.iter().any(has) {
+            return Err(match action {
+                OperatorAction::Run(_) => format!(
+                    "the rule `{name}` has the unknown action `{action}`: write stop, start, restart, upgrade or \
                          wipe, or add it to the `actions` of a server"
-                    ),
-                    _ => format!("the rule `{name}` needs a server with `{action}`"),
-                });
-            }
-            let mut targets =
-                surface.targets_of(rule).into_iter().filter_map(|node| self.nodes().nth(node.into()));
-            if let Some((program, _)) = targets.find(|(program, _)| !has(program)) {
-                return Err(format!(
-                    "the rule `{name}` may target `{}`, which has no action `{action}`: name its server with `on`",
-                    program.name
-                ));
-            }
+                ),
+                _ => format!("the rule `{name}` needs a server with `{action}`"),
+            });
+        }
+        let mut targets =
+            surface.targets_of(rule).into_iter().filter_map(|node| self.nodes().nth(node.into()));
+        if let Some((program, _)) = targets.find(|(program, _)| !has(program)) {
+            return Err(format!(
+                "the rule `{name}` may target `{}`, which has no action `{action}`: name its server with `on`",
+                program.name
+            ));
         }
         Ok(())
     }

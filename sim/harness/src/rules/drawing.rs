@@ -8,6 +8,7 @@ use crate::sampler::{Draw, Draws, MILLI, environment};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect, StrikeMoment};
 use seedfast_sim::{Fault, Nanos, Network, Schedule, Target, Timed};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -119,7 +120,8 @@ impl<'a> RuleSurface<'a> {
             .collect()
     }
 
-    pub(super) fn spares(&self, node: u8, family: FaultFamily) -> bool {
+    /// Whether only a rule that names a node injects this family into it.
+    pub fn spares(&self, node: u8, family: FaultFamily) -> bool {
         self.book
             .spared
             .iter()
@@ -197,22 +199,31 @@ impl<'a> RuleSurface<'a> {
         if let Some((name, _)) = self.book.roles.iter().find(|(name, _)| exists(name)) {
             return Err(format!("the role `{name}` has the name of a program or a host: give it another"));
         }
-        for (index, (name, rule)) in self.book.rules.iter().enumerate() {
-            if name.is_empty() || self.book.rules[..index].iter().any(|(other, _)| other == name) {
+        let mut names = BTreeSet::new();
+        for (name, rule) in &self.book.rules {
+            if name.is_empty() || !names.insert(name) {
                 return Err(format!("the rule `{name}` needs a name of its own"));
             }
-            if let Some(target) = rule.on.iter().find(|on| !exists(on) && self.book.role(on).is_none()) {
-                return Err(format!(
-                    "the rule `{name}` cannot target `{target}`: name a program, a host or a role"
-                ));
-            }
-            if let Some(mistake) =
-                rule.operator_mistake(self.kernel_faults.is_some()).or_else(|| self.mistake_in(rule))
-            {
-                return Err(format!("the rule `{name}` {mistake}"));
-            }
+            self.check_rule(name, rule)?;
         }
         Ok(())
+    }
+
+    /// Checks one rule, apart from the others.
+    ///
+    /// # Errors
+    /// One sentence about the first mistake.
+    pub fn check_rule(&self, name: &str, rule: &FaultRule) -> Result<(), String> {
+        let exists = |name: &str| self.hosts.iter().any(|host| host.is_called(name));
+        if let Some(target) = rule.on.iter().find(|on| !exists(on) && self.book.role(on).is_none()) {
+            return Err(format!(
+                "the rule `{name}` cannot target `{target}`: name a program, a host or a role"
+            ));
+        }
+        match rule.operator_mistake(self.kernel_faults.is_some()).or_else(|| self.mistake_in(rule)) {
+            Some(mistake) => Err(format!("the rule `{name}` {mistake}")),
+            None => Ok(()),
+        }
     }
 
     fn mistake_in(&self, rule: &FaultRule) -> Option<&'static str> {

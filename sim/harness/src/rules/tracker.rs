@@ -6,9 +6,10 @@ use crate::judges::{LineSelector, LogLine};
 use crate::{ROLE_SUBJECT, RULE_SUBJECT};
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Cut, Fault, Nanos, ProgramFault, Schedule};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 struct TrackedRole {
     name: String,
@@ -39,6 +40,9 @@ pub struct StrikeTracker {
     hosts: Vec<String>,
     roles: Vec<TrackedRole>,
     rules: Vec<TrackedRule>,
+    /// The position of each rule, and those of the rules with strikes that wait. A script may have many thousands.
+    positions: BTreeMap<String, usize>,
+    waiting: BTreeSet<usize>,
     due: VecDeque<(u32, NodeId)>,
     /// The times of the faults, other than quiet stretches.
     times: Vec<Nanos>,
@@ -105,10 +109,11 @@ impl StrikeTracker {
             waiting: Vec::new(),
             since: Instant::from_nanos(0),
         }));
+        let positions = rules.iter().map(|rule| rule.name.clone()).zip(0_usize..).collect_map();
         let mut times = Vec::new();
         for timed in schedule.faults.iter().filter(|timed| timed.fault != Fault::Heal) {
             if let Some(strike) = timed.fault.strike() {
-                let rule = rules.iter().find(|rule| rule.name == strike.rule);
+                let rule = positions.get(&strike.rule).map(|position| &rules[*position]);
                 let lacks_role = |role: &String| rule.is_none() || surface.book.role(role).is_none();
                 if strike.role.as_ref().is_some_and(lacks_role)
                     || (strike.moment.as_ref().is_some_and(|moment| moment.class.is_none())
@@ -129,7 +134,15 @@ impl StrikeTracker {
         let roles =
             roles.map(|(name, lines)| TrackedRole { name, lines, holders: PeerSet::default(), taken: 0 });
         let hosts = surface.hosts.iter().take(schedule.nodes.into()).map(|host| host.name.clone()).collect();
-        Ok(StrikeTracker { hosts, roles: roles.collect(), rules, due: VecDeque::new(), times })
+        Ok(StrikeTracker {
+            hosts,
+            roles: roles.collect(),
+            rules,
+            positions,
+            waiting: BTreeSet::new(),
+            due: VecDeque::new(),
+            times,
+        })
     }
 
     /// Continues a boot, in which roles were taken, with the schedule of a seed.
@@ -152,7 +165,9 @@ impl StrikeTracker {
         {
             return Some(node);
         }
-        let rule = self.rules.iter_mut().find(|rule| rule.name == strike.rule && rule.left > 0)?;
+        let position = *self.positions.get(&strike.rule)?;
+        let rule = Some(&mut self.rules[position]).filter(|rule| rule.left > 0)?;
+        self.waiting.insert(position);
         if std::mem::replace(&mut rule.since, at) != at {
             rule.waiting.clear();
         }
@@ -167,13 +182,16 @@ impl StrikeTracker {
 
     /// Drops the strikes that wait, because the faults end.
     pub fn cancel(&mut self) {
-        self.rules.iter_mut().for_each(|rule| rule.waiting.clear());
+        for position in std::mem::take(&mut self.waiting) {
+            self.rules[position].waiting.clear();
+        }
         self.due.clear();
     }
 
     /// Implements [`Scene::struck`](seedfast_sim::Scene::struck).
     pub fn struck(&mut self, strike: &PlannedStrike) {
-        let Some(rule) = self.rules.iter_mut().find(|rule| rule.name == strike.rule) else { return };
+        let Some(&position) = self.positions.get(&strike.rule) else { return };
+        let rule = &mut self.rules[position];
         match strike.effect.parts().into_iter().find(needs_disk_use) {
             Some(fault) => rule.armed.push((NodeId(strike.node), fault)),
             None => rule.strikes += 1,
@@ -182,7 +200,9 @@ impl StrikeTracker {
 
     /// Counts that a rule has had its effect.
     pub fn count(&mut self, rule: &str) {
-        self.rules.iter_mut().filter(|own| own.name == rule).for_each(|rule| rule.strikes += 1);
+        if let Some(&position) = self.positions.get(rule) {
+            self.rules[position].strikes += 1;
+        }
     }
 
     /// Returns for how long no fault follows, if a strike begins a quiet stretch. A script or shrinking may shorten it.
@@ -192,7 +212,7 @@ impl StrikeTracker {
     }
 
     fn awaited(&self) -> impl Iterator<Item = &RuleTrigger> {
-        self.rules.iter().filter(|rule| !rule.waiting.is_empty()).filter_map(|rule| rule.trigger.as_ref())
+        self.waiting.iter().filter_map(|position| self.rules[*position].trigger.as_ref())
     }
 
     /// Whether a strike waits for a line.
@@ -250,7 +270,8 @@ impl StrikeTracker {
     }
 
     fn release(&mut self, source: NodeId, is_met: &dyn Fn(&RuleTrigger, bool) -> bool) {
-        for rule in &mut self.rules {
+        for &position in &self.waiting {
+            let rule = &mut self.rules[position];
             let Some((_, first)) = rule.waiting.first_mut() else { continue };
             let Some(node) = choose(&self.roles, first, rule.targets, Some(source)) else { continue };
             if let (Some(moment), Some(trigger)) = (&mut first.moment, &rule.trigger) {
@@ -272,6 +293,7 @@ impl StrikeTracker {
             }
             rule.left -= 1;
         }
+        self.waiting.retain(|position| !self.rules[*position].waiting.is_empty());
     }
 
     /// Reports how often each rule struck and each role was taken. `has_met` returns whether a node has

@@ -220,15 +220,18 @@ fn is_directed_cut(fault: &Fault) -> bool {
 
 /// Ends the faults that `next` heals or replaces.
 fn supersede(earlier: &mut [InjectedFault], next: &InjectedFault) {
+    let reconnects = next.what.effect() == Some(&StrikeEffect::Directed(DirectedStep::Reconnect));
+    // A script may have many thousands of faults, and most end no other.
+    if !reconnects && !matches!(next.course, FaultCourse::Partition | FaultCourse::Heal) {
+        return;
+    }
     for fault in earlier.iter_mut().filter(|fault| fault.end > next.at) {
         if let (FaultCourse::Partition, FaultCourse::Partition | FaultCourse::Heal)
         | (FaultCourse::Other, FaultCourse::Heal) = (fault.course, next.course)
         {
             fault.end = next.at;
         }
-        if is_directed_cut(&fault.what)
-            && next.what.effect() == Some(&StrikeEffect::Directed(DirectedStep::Reconnect))
-        {
+        if reconnects && is_directed_cut(&fault.what) {
             fault.end = next.at;
         }
     }
