@@ -195,6 +195,12 @@ pub trait Scene {
         PeerSet::EMPTY
     }
 
+    /// Returns a node that has to lose power now, because a node with which it shares state has. It restarts at once.
+    /// Called whenever [`take_woken`](Self::take_woken) is.
+    fn next_unpowered(&mut self) -> Option<NodeId> {
+        None
+    }
+
     /// Returns true once after a process has asked for all faults to end, as they do for a quiet stretch.
     fn take_quiet_request(&mut self) -> bool {
         false

@@ -66,7 +66,7 @@ configs:
     let cluster = format!("{CLUSTER}server.b.env.TWO = 'two'\nserver.b.files.'/more' = '!'");
     let ran = run(&project(&[("compose.yaml", compose), ("src/b.sh", script), ("c.toml", &cluster)]), LOGS)
         .exits(0);
-    ran.notes("simulation: ports").notes("disk faults spare: src").prints("a is Primary {host} /data/*");
+    ran.notes("simulation: ports").notes("shared volumes: src").prints("a is Primary {host} /data/*");
     ran.prints("b-1 1 two hello! /data/old 10.0.0.1 10.0.0.1 10.0.0.1 10.0.0.3 192.0.2.1");
     assert!(ran.out.find("a is") < ran.out.find("hello!"));
 }

@@ -16,6 +16,16 @@ pub fn demands_lines(judges: &Judges) -> bool {
     judges.demands_lines()
 }
 
+/// Whether a judge fails on this line, whatever the other lines are.
+pub fn forbids_line(judges: &Judges, line: &LogLine) -> bool {
+    judges.forbids(line)
+}
+
+/// Whether the verdict of a judge may depend on this line.
+pub fn reads_line(judges: &Judges, line: &LogLine) -> bool {
+    judges.reads(line)
+}
+
 /// Judges a line as [`LogJudge::line`] does, and returns a record for each judge that is violated.
 pub fn line_failures(judge: &mut LogJudge, line: LogLine) -> Vec<FailureRecord> {
     judge.failures_by(line)

@@ -33,8 +33,8 @@ pub use checkers::jepsen::syntax::history_value;
 pub use checkers::verdict::{ModelJudge, check_history};
 pub use internals::{
     ROLE_SUBJECT, RULE_SUBJECT, add_clients, add_final_failures, add_rule_evidence, demands_lines,
-    history_failures, judged_log, line_failures, operation_times, read_history, selects_line, set_process,
-    set_wording, strike_tracker,
+    forbids_line, history_failures, judged_log, line_failures, operation_times, read_history, reads_line,
+    selects_line, set_process, set_wording, strike_tracker,
 };
 pub use process_spec::{ProcessObserver, ProcessSpec, SettingRanges};
 pub use rules::drawing::{KernelFaults, RuleSurface};

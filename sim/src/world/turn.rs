@@ -12,6 +12,7 @@ use crate::class::EventClass;
 use crate::host::ProcessCreation;
 use crate::nodes::{NextTurn, Node};
 use crate::scene::{Scene, Violation};
+use crate::schedule::Loss;
 use crate::trace::encode::Carried;
 use seedfast_boundary::{Buffer, ConnectionId, ControlCommand, Input, NodeId, Start};
 
@@ -179,6 +180,12 @@ impl World {
     }
 
     pub(super) fn wake_nodes(&mut self, scene: &mut dyn Scene) {
+        if let Some(node) = scene.next_unpowered() {
+            let n = usize::from(node.0);
+            // A node that is down keeps its time of restart. The crash ends with this function, and so reaches the next.
+            let restart_after = self.nodes[n].is_up().then_some(0);
+            return self.crash(n, Loss::Power, restart_after, 0, scene);
+        }
         for node in scene.take_woken().iter() {
             self.nodes[usize::from(node.0)].wake(&mut self.cx);
         }

@@ -1,7 +1,7 @@
 //! What programs print, and what the kernel reports about them. Every line is an observation.
 
 use super::descriptors::pipes::InputPipe;
-use super::diagnosis::watch_line;
+use super::diagnosis::{UnflushedLines, watch_line};
 use super::operator::composer::STOP_REQUEST;
 use super::{Kernel, ProgramDriver, ReadySign};
 use seedfast_boundary::{ObservationKind, Outbox};
@@ -57,6 +57,9 @@ pub(super) struct NodeConsole {
     /// The standard input of the latest program that had a driver.
     pub(super) input: Option<InputPipe>,
     pub(super) errors: RuntimeErrors,
+    /// The process that has last written to a redirected standard error, and its incomplete line.
+    pub(super) redirected: (i32, Vec<u8>),
+    pub(super) unflushed: UnflushedLines,
     /// The reported failures that the scene has not taken yet. The trace has only their invariants and descriptions.
     pub(super) failures: VecDeque<FailureRecord>,
 }
@@ -106,6 +109,7 @@ impl NodeConsole {
 
     pub(super) fn discard_incomplete_lines(&mut self) {
         self.lines.iter_mut().for_each(Vec::clear);
+        self.redirected.1.clear();
         self.errors.discard_latest();
     }
 }
@@ -164,6 +168,7 @@ impl Kernel {
 
     /// Logs the incomplete last lines of a program that ends.
     pub(super) fn flush_console(&mut self) {
+        self.search_buffers(false);
         for console in [ConsoleKind::Output, ConsoleKind::Errors, ConsoleKind::Antithesis] {
             if !self.console.lines[console as usize].is_empty() {
                 self.caller.scratch.clear();

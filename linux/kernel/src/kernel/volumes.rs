@@ -17,6 +17,11 @@ impl Kernel {
         self.files.has_shared_volumes()
     }
 
+    /// Returns a file with data of this node that a power loss has spared, because its volume is on no disk.
+    pub fn spared_file(&self) -> Option<&str> {
+        self.files.remains.spared_file.as_deref()
+    }
+
     /// Handles the messages of other nodes, at the beginning of a turn.
     pub(super) fn receive_volume_mail(&mut self) {
         let messages = self.progress.volumes.borrow_mut().receive(self.setup.node);

@@ -87,6 +87,12 @@ fn testify_error(lines: &[&str]) -> Option<String> {
     (!words.is_empty()).then(|| words.join(" "))
 }
 
+/// Returns the option without which a binary of tests prints `PASS` even if all were skipped, unless the user has chosen.
+pub fn verbose_option(program: &str, arguments: &[String]) -> Option<&'static str> {
+    let has_chosen = arguments.iter().any(|word| word.trim_start_matches('-').starts_with("test.v"));
+    (program.ends_with(".test") && !has_chosen).then_some("-test.v")
+}
+
 /// Whether a test has the conventional name of one that runs a suite of testify.
 pub fn is_go_suite(name: &str) -> bool {
     name.split_once("::").is_some_and(|(package, test)| {

@@ -7,7 +7,7 @@ pub mod failed_tests;
 pub mod messages;
 pub mod results;
 
-pub use crate::go::binaries::{is_go_suite, is_method, started_subtest};
+pub use crate::go::binaries::{is_go_suite, is_method, started_subtest, verbose_option};
 
 use crate::LANGUAGES;
 use crate::errors::printed::PrintedError;

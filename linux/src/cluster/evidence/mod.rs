@@ -1,19 +1,22 @@
 //! What a run shows about its programs and its faults, beside what the judges examined (`docs/simulating/evidence.md`).
 
+mod connections;
 mod faults;
 mod output;
 mod program;
+mod unflushed;
 
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{Kernel, ProgramRole};
-use crate::platform::{in_kernel, leave_nodes};
+use crate::platform::leave_nodes;
 use faults::FaultTimes;
 use program::ProgramWatch;
 use seedfast_campaign::duration::human;
+use seedfast_harness::judges::Judges;
 use seedfast_harness::printed::PrintedHistory;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::{FailureRecord, KernelNotice, Nanos, Schedule, Seen};
+use seedfast_sim::{FailureRecord, KernelNotice, Nanos, Plan, PlanKey, Seen};
 use std::cell::RefCell;
 use std::process::Termination;
 use std::rc::Rc;
@@ -76,6 +79,10 @@ impl Cluster {
         self.changed()
     }
 
+    pub(crate) fn has_line_readers(&self) -> bool {
+        !self.judges.is_empty() || !self.observers.is_empty() || self.has_judge_programs()
+    }
+
     fn idle_faults(&self) -> Option<Doubt> {
         if self.faults.duration.is_zero() && !self.faults.families.is_empty() {
             return Some(Doubt::new("they end when they begin", "raise `faults_for`"));
@@ -96,6 +103,10 @@ pub(crate) struct ClusterWatch {
     idle_faults: Option<Doubt>,
     /// Whether judges or observers read the lines.
     has_readers: bool,
+    judges: Judges,
+    /// Whether an observer or a program reads them, which states no selection.
+    reads_all_lines: bool,
+    tests_volumes: bool,
     has_audits: bool,
     /// Whether another scenario has the clients, the faults and the rules for failures.
     has_outer: bool,
@@ -103,26 +114,30 @@ pub(crate) struct ClusterWatch {
 }
 
 impl ClusterWatch {
-    pub(crate) fn new(cluster: &Cluster, schedule: &Schedule) -> Self {
+    pub(crate) fn new(cluster: &Cluster, plan: &Plan) -> Self {
         ClusterWatch {
             nodes: cluster
                 .nodes()
                 .zip(0..)
                 .map(|((program, _), node)| {
-                    ProgramWatch::new(
+                    let mut watch = ProgramWatch::new(
                         node,
                         program,
                         cluster.allows_panics,
                         cluster.declared_panics_of(program),
                         !cluster.faults.book.rules.is_empty(),
-                    )
+                    );
+                    watch.script =
+                        program.inline_script().filter(|_| plan.has(&PlanKey::StrictTests)).cloned();
+                    watch
                 })
                 .collect(),
-            faults: FaultTimes::new(cluster, schedule),
+            faults: FaultTimes::new(cluster, &plan.schedule),
             idle_faults: cluster.idle_faults(),
-            has_readers: !cluster.judges.is_empty()
-                || !cluster.observers.is_empty()
-                || cluster.has_judge_programs(),
+            has_readers: cluster.has_line_readers(),
+            judges: cluster.judges.clone(),
+            reads_all_lines: !cluster.observers.is_empty() || cluster.has_judge_programs(),
+            tests_volumes: plan.has(&PlanKey::VolumeWriters),
             has_audits: !cluster.crashes.audits.is_empty(),
             has_outer: cluster.outer.is_some(),
             policy: cluster.warnings.clone(),
@@ -194,15 +209,6 @@ impl ClusterWatch {
         self.nodes[usize::from(node)].unfinished(hang)
     }
 
-    /// Looks for the lines that servers have kept from the judges, when the run ends.
-    pub(crate) fn find_unflushed(&mut self, kernels: &[Rc<RefCell<Kernel>>]) {
-        for ((node, kernel), number) in self.nodes.iter_mut().zip(kernels).zip(0..) {
-            if self.has_readers && node.program.is_executable {
-                node.unflushed = in_kernel(number, || kernel.borrow_mut().unflushed_line());
-            }
-        }
-    }
-
     /// Completes the evidence of the judges, and removes the warnings that the cluster allows.
     pub(crate) fn complete(
         &self,
@@ -229,6 +235,13 @@ impl ClusterWatch {
             let subject = evidence.of(&node.subject());
             node.report(kernel.runtime_errors(), subject);
             node.report_connections(kernel.network_use(), has_listener, hosts, subject);
+            if let Some(path) = kernel.spared_file().filter(|_| self.tests_volumes) {
+                let doubt = Doubt::new(
+                    "power losses do not test its shared volume, which has another writer or a reader that cannot lose power",
+                    "make the other mounts `read_only`; a reader must be neither spared nor a test that runs under the faults",
+                );
+                subject.warn("untested-volume", doubt.with_example(path));
+            }
             node.note_excused(kernel.runtime_errors(), evidence);
         }
         // Servers may load each other, but then something has to judge them. A function can do that with its assertions.

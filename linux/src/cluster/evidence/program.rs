@@ -2,7 +2,8 @@
 
 use super::output::OutputTail;
 use crate::cluster::ProgramSpec;
-use crate::kernel::{NetworkUse, ProgramRole, ReadySign};
+use crate::cluster::plan::strict_tests::name_failed_line;
+use crate::kernel::{ProgramRole, ReadySign};
 use crate::platform::ProgramMain;
 use seedfast_campaign::{add_note, panic_kind};
 use seedfast_languages::suites::results::RunnerResults;
@@ -29,7 +30,7 @@ pub(super) struct WatchedProgram {
     pub(super) role: ProgramRole,
     is_adapter: bool,
     /// Whether it is a suite, whose driver judges its output and its end.
-    is_suite: bool,
+    pub(super) is_suite: bool,
     pub(super) runs_once: bool,
     pub(super) is_executable: bool,
     allows_panics: bool,
@@ -55,6 +56,10 @@ struct FailedExits {
     unexplained: Option<String>,
     /// The last result of the setup.
     setup: Option<Result<(), String>>,
+    /// Whether the setup has failed before the first fault.
+    is_setup_broken: bool,
+    /// The line in which the inline script has failed.
+    script_line: Option<usize>,
 }
 
 /// The panics that a program has declared.
@@ -91,6 +96,8 @@ pub(super) struct ProgramWatch {
     /// The first line about a command that does not exist.
     missing: Option<String>,
     pub(super) unflushed: Option<String>,
+    /// Its inline script, if that stops at a failed command.
+    pub(super) script: Option<String>,
 }
 
 /// Whether a shell, `timeout`, `env` or Python reports that it cannot start a command.
@@ -137,6 +144,7 @@ impl ProgramWatch {
             http: HttpResults::default(),
             missing: None,
             unflushed: None,
+            script: None,
         }
     }
 
@@ -200,6 +208,7 @@ impl ProgramWatch {
                 }
                 self.work.get_or_insert(at..Nanos::MAX);
             }
+            KernelNotice::ScriptFailed(line) => self.failures.script_line = line.parse().ok(),
             KernelNotice::StoppedForAudit => self.phase = ProgramPhase::Audit,
             KernelNotice::Killed(cause) if self.program.is_exposed && ENDS_BY_RULES.contains(&cause) => {}
             KernelNotice::Killed(_) if self.program.role == ProgramRole::Server => {}
@@ -233,6 +242,7 @@ impl ProgramWatch {
         };
         if self.phase == ProgramPhase::Setup {
             self.failures.setup = Some(if end == SUCCESS { Ok(()) } else { Err(described()) });
+            self.failures.is_setup_broken = end != SUCCESS && (is_calm || self.failures.is_setup_broken);
             return Vec::new();
         }
         if runs_once && self.runner.ran_nothing() {
@@ -251,6 +261,9 @@ impl ProgramWatch {
                 // A script may distinguish its checks only by their statuses.
                 if failure.identity.error.is_empty() && end != KernelNotice::Exited(1) {
                     failure.identity.rule = what;
+                }
+                if let (Some(script), KernelNotice::Exited(status)) = (&self.script, end) {
+                    name_failed_line(failure, script, self.failures.script_line, status);
                 }
             }
             return tests;
@@ -361,7 +374,10 @@ impl ProgramWatch {
         }
         self.report_failures(errors, to);
         if let Some(result) = &self.failures.setup {
-            to.expect("failed-setup", result.is_ok(), || {
+            // A fault may explain a failure in some seeds, and another instance's success must not cancel any other.
+            let sound = if result.is_ok() { 1 << 32 } else { 0 };
+            let doubtful = if self.failures.is_setup_broken { u64::MAX } else { 1 };
+            to.weigh("failed-setup", doubtful, sound, || {
                 Doubt::new("its setup never succeeded", "correct the setup; the program starts without it")
                     .with_example(result.as_ref().err().map_or("", String::as_str))
             });
@@ -442,45 +458,8 @@ impl ProgramWatch {
         warn(
             "buffered",
             self.unflushed.as_ref(),
-            "the run ended with lines in its buffer, which no judge has read",
-            "flush each line, or start it with `stdbuf -oL`",
+            "a line for the judges stayed in its buffer, so that none has read it",
+            "flush each line: `stdbuf -oL` for C, `$| = 1` in Perl, `$stdout.sync = true` in Ruby",
         );
-    }
-
-    /// Reports whether the program has reached the others. `has_listener` says whether any server has listened.
-    pub(super) fn report_connections(
-        &self,
-        network: &NetworkUse,
-        has_listener: bool,
-        hosts: &[String],
-        to: &mut SubjectEvidence,
-    ) {
-        const KIND: &str = "no-connection";
-        // Many tests of a suite need no server.
-        let is_test = self.program.runs_once && !self.program.is_suite;
-        let has_own_server = self.program.is_suite && network.has_listened;
-        let is_meant_to =
-            self.is_client() && has_listener && !has_own_server && (is_test || network.last_at.is_some());
-        if let Some((port, (node, _))) = network.dialled.iter().find(|(_, (_, has_connected))| !has_connected)
-        {
-            to.expect(KIND, false, || {
-                let host = hosts.get(usize::from(*node)).map_or("an address outside the cluster", String::as_str);
-                Doubt::new(
-                    format!("no connection to port {port} of {host} succeeded"),
-                    "check the port, and that the server is ready, stays in the foreground and listens on 0.0.0.0",
-                )
-            });
-        } else if is_meant_to && !network.has_contact {
-            to.expect(KIND, false, || {
-                Doubt::new(
-                    "never reached another node",
-                    "give it the name of a server as its host, not localhost",
-                )
-            });
-        } else {
-            // A program that connects only after a fault may find the fault still there in each of those few seeds.
-            let weight = if network.dialled.is_empty() { 1 } else { u64::MAX };
-            to.weigh(KIND, 0, weight, || unreachable!("nothing weighs for the doubt"));
-        }
     }
 }

@@ -5,9 +5,10 @@ pub(super) mod crashes;
 pub(super) mod damage;
 pub(super) mod default_faults;
 pub(super) mod density;
-mod numbers;
+pub(super) mod numbers;
 pub(super) mod replicas;
 pub(super) mod rules;
+pub(super) mod strict_tests;
 pub(super) mod switches;
 pub(super) mod test_templates;
 mod triggers;
@@ -221,6 +222,8 @@ impl Cluster {
         let is_present = u64::from(instance) < plan.workload[&instances_key(program)];
         let audit = self.crashes.audits.get(program.name).filter(|_| is_present);
         let absolute = |path: &String| program.directory().join(path).display().to_string();
+        let strict_arguments = program.strict_arguments().filter(|_| plan.has(&PlanKey::StrictTests));
+        let arguments = strict_arguments.as_ref().unwrap_or(&program.arguments);
         Ok(NodeSetup {
             node,
             role: program.role,
@@ -229,7 +232,7 @@ impl Cluster {
             disk: self.disks.setup(program, plan),
             audit: audit
                 .map(|main| launch_of(main, program.audit_arguments.as_ref().unwrap_or(&program.arguments))),
-            launch: is_present.then(|| behind_entrypoint(&program.arguments)),
+            launch: is_present.then(|| behind_entrypoint(arguments)),
             preparation: program.setup.arguments.as_ref().map(setup),
             preparation_after_loss: program.setup.arguments_after_loss.as_ref().map(setup),
             files: program
@@ -275,7 +278,10 @@ impl Cluster {
         variant: RunVariant<'_>,
     ) -> Result<ProgramScene, String> {
         self.check(plan)?;
-        let mounts = self.mounts()?;
+        let mut mounts = self.mounts()?;
+        if plan.has(&PlanKey::VolumeWriters) {
+            self.assign_writers(&mut mounts);
+        }
         let nodes = self
             .nodes()
             .zip(0..)
@@ -317,6 +323,8 @@ impl Cluster {
                 allows_panics: self.allows_panics,
                 tolerates_panics_until: plan.get(&PlanKey::ToleratesPanicsUntil).unwrap_or_default(),
                 checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
+                watches_redirected_errors: plan.has(&PlanKey::RedirectedErrors),
+                watches_buffers: self.has_line_readers(),
                 allows_crash_loops: self.outer.is_some(),
                 growth: self.growth,
             },
@@ -381,7 +389,7 @@ impl Cluster {
         workload.extend(self.draw_preemption(&draws));
         workload.extend(self.draw_epilogue(&draws));
         workload.extend(self.workload_numbers());
-        workload.extend(self.time_zone_number().map(|name| (name, 1)));
+        workload.extend(self.revisions().map(|name| (name, 1)));
         for (name, range) in self.numbers.iter().filter(|(_, range)| !range.is_empty()) {
             let span = (range.end() - range.start()).min(u64::MAX - 1);
             workload.insert(PlanKey::named(name), range.start() + draws.of(name).between(0, span));

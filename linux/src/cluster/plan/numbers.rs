@@ -1,14 +1,33 @@
 //! The settings and the parameters that the plans of a cluster have.
 
 use super::instances_key;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ProgramSpec};
+use crate::kernel::ProgramRole;
 use crate::kernel::settings::switches::REACHES_WAKES;
+use crate::platform::ProgramMain;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{Plan, PlanKey, PlanNumbers};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+/// The settings that are 1 in every drawn plan that they concern. A stored plan may lack them, and then keeps its run.
+pub(crate) const REVISIONS: [PlanKey; 4] =
+    [PlanKey::NamedTimeZone, PlanKey::VolumeWriters, PlanKey::StrictTests, PlanKey::RedirectedErrors];
+
 impl Cluster {
+    /// Returns the [`REVISIONS`] that concern this cluster.
+    pub(super) fn revisions(&self) -> impl Iterator<Item = PlanKey> {
+        let is_executable = |program: &&ProgramSpec| matches!(program.main, ProgramMain::Executable(_));
+        let executables = || self.programs.iter().filter(is_executable);
+        let all = [
+            (PlanKey::NamedTimeZone, executables().next().is_some()),
+            (PlanKey::VolumeWriters, self.mounts().is_ok_and(|mounts| !mounts.shared.is_empty())),
+            (PlanKey::StrictTests, executables().any(|program| program.strict_arguments().is_some())),
+            (PlanKey::RedirectedErrors, executables().any(|program| program.role == ProgramRole::Server)),
+        ];
+        all.into_iter().filter_map(|(key, applies)| applies.then_some(key))
+    }
+
     /// Returns every number of the workload with its range.
     pub(super) fn ranges(&self) -> BTreeMap<PlanKey, RangeInclusive<u64>> {
         let openings = self.tests().openings.len() as u64;
@@ -26,7 +45,7 @@ impl Cluster {
             .chain(self.programs.iter().map(|program| (instances_key(program), 1..=program.instances.into())))
             .chain(self.workload_numbers().map(|(name, most)| (name, 1..=most)))
             .chain((openings > 0).then_some((PlanKey::TestTemplate, 0..=openings)))
-            .chain(self.time_zone_number().map(|name| (name, 1..=1)))
+            .chain(self.revisions().map(|name| (name, 1..=1)))
             .collect_map()
     }
 
@@ -57,6 +76,7 @@ impl Cluster {
             !ranges.contains_key(*name)
                 && ![PlanKey::BootBeforeDamage, PlanKey::RecordTraffic, PlanKey::ToleratesPanicsUntil]
                     .contains(name)
+                && !REVISIONS.contains(name)
                 && !PlanKey::CHECKPOINT_TIMES.contains(name)
                 && !self.is_suite_number(name)
         }) {
@@ -70,9 +90,9 @@ impl Cluster {
                     PlanKey::TestTemplate,
                     PlanKey::UnsyncedBoot,
                     PlanKey::OutlastClients,
-                    PlanKey::NamedTimeZone,
                 ]
-                .contains(name),
+                .contains(name)
+                    || REVISIONS.contains(name),
                 |value| range.contains(value),
             )
         }) {

@@ -1,20 +1,12 @@
 //! The environment variables that every program gets.
 
 use crate::INSTANCE;
-use crate::cluster::{Cluster, ProgramSpec};
+use crate::cluster::ProgramSpec;
 use crate::kernel::settings::container::NodeContainer;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, WORKING_DIRECTORY};
 use crate::platform::ProgramMain;
 use seedfast_sim::{Plan, PlanKey};
 use std::collections::BTreeMap;
-
-impl Cluster {
-    /// Returns the setting of the time zone, if the cluster's plans have it.
-    pub(super) fn time_zone_number(&self) -> Option<PlanKey> {
-        let is_executable = |program: &ProgramSpec| matches!(program.main, ProgramMain::Executable(_));
-        self.programs.iter().any(is_executable).then_some(PlanKey::NamedTimeZone)
-    }
-}
 
 impl ProgramSpec {
     pub(super) fn default_variables(

@@ -127,6 +127,10 @@ impl Scene for ProgramsAsNodes {
         self.programs.take_woken()
     }
 
+    fn next_unpowered(&mut self) -> Option<NodeId> {
+        self.programs.next_unpowered()
+    }
+
     fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
         self.programs.redraw(node, entropy);
         self.outer().redraw(node, entropy);

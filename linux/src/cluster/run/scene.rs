@@ -2,6 +2,7 @@
 
 mod failures;
 mod requests;
+mod volumes;
 
 use crate::FileSystem;
 use crate::cluster::evidence::ClusterWatch;
@@ -153,7 +154,7 @@ impl ProgramScene {
             healing: RunHealing::new(cluster, plan),
             steering,
             drivers: SceneDrivers { adapters, suites },
-            watch: ClusterWatch::new(cluster, schedule),
+            watch: ClusterWatch::new(cluster, plan),
             failures: Vec::new(),
         })
     }
@@ -192,12 +193,6 @@ impl ProgramScene {
         gauges.set_time(at.as_nanos(), self.progress.recovery.is_healed.get());
         if up && (node.0, incarnation.0) == (0, 1) {
             gauges.boots.increment();
-        }
-    }
-
-    pub(crate) fn leave_volumes(&self, node: NodeId) {
-        if self.kernel(node).borrow().has_shared_volumes() {
-            in_kernel(node.0, || self.kernel(node).borrow_mut().leave_volumes());
         }
     }
 
@@ -275,6 +270,10 @@ impl Scene for ProgramScene {
 
     fn take_woken(&mut self) -> seedfast_boundary::PeerSet {
         std::mem::take(&mut self.progress.volumes.borrow_mut().woken)
+    }
+
+    fn next_unpowered(&mut self) -> Option<NodeId> {
+        self.unpowered_reader()
     }
 
     fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {

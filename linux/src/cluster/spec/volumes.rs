@@ -1,8 +1,11 @@
 //! Decides which mounts of a cluster show the same files, and what those volumes begin with.
 
 use crate::cluster::{Cluster, ProgramSpec};
-use crate::kernel::settings::container::{MountSource, NodeMount, SharedMount, VolumeOrigin};
+use crate::kernel::settings::container::{MountSource, NodeMount, SharedMount, VolumeOrigin, VolumeWriter};
 use libc::S_IFDIR;
+use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_harness::rules::HostKind;
+use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
@@ -104,8 +107,8 @@ impl Cluster {
     /// Mounts a volume at an absolute path of the program that was added last. All instances of all programs that mount
     /// the same name see the same files, as on one Docker host. `NAME/SUBPATH` mounts a part of it.
     ///
-    /// It begins with what the first of their images has at that path. A node's power loss and the faults of its disk do not
-    /// affect it, unless this is its only mount.
+    /// It begins with what the first of their images has at that path. If all nodes but one mount it
+    /// [read-only](Self::read_only), it loses unsynced data with that writer, and its readers then lose power too.
     #[track_caller]
     pub fn shared_volume(self, name: impl AsRef<str>, path: impl AsRef<str>) -> Self {
         self.volume(&path).share(path.as_ref(), VolumeName::Named(name.as_ref().into()))
@@ -201,12 +204,49 @@ impl Cluster {
             let volume = mounts.shared.len() as u32;
             for (index, subpath) in members {
                 let is_file = mounts.uses[index].is_file();
-                mounts.uses[index].spec.mount.source =
-                    MountSource::Shared(SharedMount { volume, origin: origin.clone(), subpath, is_file });
+                mounts.uses[index].spec.mount.source = MountSource::Shared(SharedMount {
+                    volume,
+                    origin: origin.clone(),
+                    subpath,
+                    is_file,
+                    writer: None,
+                });
             }
             mounts.shared.push(name);
         }
         Ok(mounts)
+    }
+
+    /// Puts each shared volume on the disk of its writer, if it has only one and all its readers can lose power.
+    pub(crate) fn assign_writers(&self, mounts: &mut ClusterMounts<'_>) {
+        for volume in 0..mounts.shared.len() as u32 {
+            let is_member = |one: &&mut MountUse<'_>| matches!(&one.spec.mount.source, MountSource::Shared(shared) if shared.volume == volume);
+            let members = Vec::from_iter(mounts.uses.iter_mut().filter(is_member));
+            let writer = self.sole_writer(&members);
+            for one in members {
+                if let MountSource::Shared(shared) = &mut one.spec.mount.source {
+                    shared.writer = writer;
+                }
+            }
+        }
+    }
+
+    fn sole_writer(&self, uses: &[&mut MountUse<'_>]) -> Option<VolumeWriter> {
+        let surface = self.fault_surface();
+        // A migration or a final check runs outside the faults, so it neither competes with the writer nor sees a loss.
+        let active = || uses.iter().filter(|one| surface.hosts[one.node].kind != HostKind::Idle);
+        let node = active().find(|one| !one.is_read_only)?.node as u8;
+        let mut readers = PeerSet::EMPTY;
+        for other in active().filter(|one| one.node != usize::from(node)) {
+            // A reader that kept running would see data vanish, which no real host can show.
+            let keeps_power =
+                other.program.runs_once || surface.spares(other.node as u8, FaultFamily::PowerLosses);
+            if !other.is_read_only || keeps_power {
+                return None;
+            }
+            readers = readers.with(NodeId(other.node as u8));
+        }
+        Some(VolumeWriter { node, readers })
     }
 
     /// Docker fills an empty volume from the image of each container that it creates, and creates dependencies first.

@@ -180,6 +180,23 @@ impl Judges {
         })
     }
 
+    pub(crate) fn forbids(&self, line: &LogLine) -> bool {
+        self.0.iter().any(|(_, rule)| match rule {
+            LogRule::Lines(rule) => {
+                matches!(&**rule, LineRule::Never(selector) if selector.select(line).is_some())
+            }
+            LogRule::Always(_) | LogRule::AtEnd(_) | LogRule::Eventually(..) => false,
+        })
+    }
+
+    pub(crate) fn reads(&self, line: &LogLine) -> bool {
+        self.0.iter().any(|(_, rule)| match rule {
+            // A missing line of the second selector fails such a judge, and so hides nothing.
+            LogRule::Lines(rule) => rule.selector().select(line).is_some(),
+            LogRule::Always(_) | LogRule::AtEnd(_) | LogRule::Eventually(..) => true,
+        })
+    }
+
     /// Whether there is no judge.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

@@ -64,6 +64,8 @@ pub enum KernelNotice<'a> {
     ConnectionReset(&'a str),
     /// A strike has stalled its first thread.
     ThreadsSlowed,
+    /// Its inline script fails in the line with this number. The shell logs this itself.
+    ScriptFailed(&'a str),
     /// A remark on which nothing depends.
     Other(&'a str),
 }
@@ -88,6 +90,7 @@ const CHANGED: &str = "changed the file ";
 const REJECTED: &str = "the disk rejected a sync of ";
 const REQUEST_FAULT: &str = "injected request fault ";
 const RESET: &str = "injected a reset: ";
+const SCRIPT_FAILED: &str = "the script ends in line ";
 const DAMAGED: &str = "the disk ";
 
 impl<'a> KernelNotice<'a> {
@@ -106,6 +109,7 @@ impl<'a> KernelNotice<'a> {
             .or(text.strip_prefix(DAMAGED).map(Self::FileDamaged))
             .or(text.strip_prefix(REQUEST_FAULT).and_then(|index| index.parse().ok()).map(Self::RequestFault))
             .or(text.strip_prefix(RESET).map(Self::ConnectionReset))
+            .or(text.strip_prefix(SCRIPT_FAILED).map(Self::ScriptFailed))
             .or(Some(Self::Other(text)))
     }
 
@@ -165,6 +169,7 @@ impl fmt::Display for KernelNotice<'_> {
             (_, Self::FileDamaged(how)) => write!(to, "{DAMAGED}{how}"),
             (_, Self::RequestFault(index)) => write!(to, "{REQUEST_FAULT}{index}"),
             (_, Self::ConnectionReset(sentence)) => write!(to, "{RESET}{sentence}"),
+            (_, Self::ScriptFailed(line)) => write!(to, "{SCRIPT_FAILED}{line}"),
             (_, Self::Other(text)) => to.write_str(text),
             _ => unreachable!("the table has all other notices"),
         }

@@ -29,6 +29,7 @@ pub(crate) use locks::LockWatch;
 pub use narration::error_text;
 pub(super) use runtimes::watch_line;
 pub use symptoms::{NotedSymptom, StartEnd, StartHistory, StartRecord, Symptom};
+pub use unflushed::UnflushedLines;
 
 use super::{CallResult, CallStop, Kernel, SystemCall, VIOLATION, pseudo};
 use crate::kernel::base::ObjectId;

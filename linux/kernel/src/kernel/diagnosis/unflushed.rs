@@ -1,58 +1,103 @@
-//! Finds the lines that an executable has printed into the buffer of glibc's `stdout`, where no judge reads them.
-//!
-//! The layout of a `FILE` is part of glibc's ABI (`bits/types/struct_FILE.h`), because `putc` is inlined.
+//! Finds the lines that executables have printed into their own buffers, where no judge reads them.
 
 use crate::kernel::Kernel;
+use crate::kernel::console::without_colours;
 use crate::kernel::descriptors::ObjectKind;
 use crate::platform::go_home;
-use libc::{PROT_WRITE, STDOUT_FILENO};
+use libc::{PROT_WRITE, STDERR_FILENO, STDOUT_FILENO};
+use seedfast_languages::buffers::{MemoryWords, PendingOutput, has_handles, has_streams};
+use seedfast_sim::BTreeSet;
+use std::ops::Range;
 
-/// The upper half of the flags of every `FILE`.
-const MAGIC: usize = 0xfbad;
-/// The places of `_IO_write_base`, `_IO_write_ptr` and `_fileno` in a `FILE`, in words.
-const WRITE_BASE: usize = 4;
-const WRITE_POINTER: usize = 5;
-const DESCRIPTOR: usize = 14;
+/// The lines that the processes of a node have not flushed.
+#[derive(Default)]
+pub struct UnflushedLines {
+    /// These include the lines that ended with their process, or that a pipe may or may not have passed on.
+    pub all: BTreeSet<String>,
+    /// Those for the node's output that a waiting process still holds when the run ends.
+    pub overdue: Vec<String>,
+}
 
 impl Kernel {
-    /// Returns the first line that a waiting process has not flushed.
-    pub fn unflushed_line(&mut self) -> Option<String> {
-        if !self.supervisor.is_running {
-            return None;
-        }
-        let line = self.find_in_processes(Self::buffered_line);
+    /// Returns the unflushed lines of the whole run, at its end.
+    pub fn unflushed_lines(&mut self) -> UnflushedLines {
+        self.search_buffers(true);
         go_home();
-        line
+        std::mem::take(&mut self.console.unflushed)
     }
 
-    fn buffered_line(&mut self) -> Option<String> {
-        let process = &self.caller.process;
-        // A ready thread may be about to flush.
-        if !process.space.has_own_runtime()
-            || !process.threads.ready().is_empty()
-            || !matches!(
-                self.objects.kind_of(self.caller.object_id(STDOUT_FILENO).ok()?),
-                Some(ObjectKind::Console(_))
-            )
-        {
-            return None;
+    /// Notes what all processes hold, before they end or when the run does.
+    pub(in crate::kernel) fn search_buffers(&mut self, is_end_of_run: bool) {
+        if self.cluster.supervision.watches_buffers && self.supervisor.is_running {
+            self.find_in_processes(|kernel| {
+                kernel.search_own_buffers(is_end_of_run);
+                None::<()>
+            });
         }
-        let data = process.mappings.regions().find(|region| {
-            region.protection & PROT_WRITE != 0
-                && region
-                    .source
-                    .as_ref()
-                    .is_some_and(|source| self.files.path_of(source.inode).ends_with("/libc.so.6"))
-        });
-        let data = data?.range.clone();
-        let (words, _) = self.caller.bytes(data.start, data.len()).ok()?.as_chunks::<8>();
-        let buffer = words.windows(DESCRIPTOR + 1).find_map(|file| {
-            let word = |index: usize| usize::from_ne_bytes(file[index]);
-            let is_output = (word(0) >> 16) & 0xffff == MAGIC && word(DESCRIPTOR) as i32 == STDOUT_FILENO;
-            is_output.then(|| word(WRITE_BASE)..word(WRITE_POINTER))
-        });
-        let buffer = buffer.filter(|buffer| !buffer.is_empty())?;
-        let text = String::from_utf8_lossy(self.caller.bytes(buffer.start, buffer.len()).ok()?);
-        text.trim_start().split_once('\n').map(|(line, _)| line.to_owned())
+    }
+
+    /// Does the same for the current process.
+    pub(in crate::kernel) fn search_own_buffers(&mut self, is_end_of_run: bool) {
+        // The judges do not read the output of a health check.
+        if !self.cluster.supervision.watches_buffers
+            || !self.caller.process.space.has_own_runtime()
+            || self.command_of_caller().is_some()
+            || self.caller.object_id(STDOUT_FILENO).is_err()
+        {
+            return;
+        }
+        // A ready thread may be about to flush.
+        let is_waiting = is_end_of_run && self.caller.process.threads.ready().is_empty();
+        for (descriptor, bytes) in self.pending_output() {
+            let is_overdue =
+                match self.caller.object_id(descriptor).ok().and_then(|id| self.objects.kind_of(id)) {
+                    Some(ObjectKind::Console(_)) => is_waiting,
+                    Some(ObjectKind::Pipe(_)) if matches!(descriptor, STDOUT_FILENO | STDERR_FILENO) => false,
+                    _ => continue,
+                };
+            let mut text = Vec::new();
+            without_colours(self.caller.bytes(bytes.start, bytes.len()).unwrap_or_default(), &mut text);
+            for piece in String::from_utf8_lossy(&text).split_inclusive('\n') {
+                let line = piece.trim_end().to_owned();
+                if is_overdue && piece.ends_with('\n') && !line.is_empty() {
+                    self.console.unflushed.overdue.push(line.clone());
+                }
+                self.console.unflushed.all.insert(line);
+            }
+        }
+    }
+
+    fn pending_output(&mut self) -> Vec<PendingOutput> {
+        let mappings = &self.caller.process.mappings;
+        let mut statics = Vec::new();
+        let mut heap = None;
+        for region in
+            mappings.regions().filter(|region| region.protection & PROT_WRITE != 0 && !region.is_shared)
+        {
+            let Some(source) = &region.source else { continue };
+            let path = self.files.path_of(source.inode);
+            let name = path.rsplit('/').next().unwrap_or_default();
+            // An executable without a loader has its own copy of libc.
+            if has_streams(name) || mappings.loader.is_empty() {
+                statics.push(region.range.clone());
+            }
+            if has_handles(name) {
+                heap = Some(mappings.heap.clone());
+            }
+        }
+        let mut pending = Vec::new();
+        for range in statics {
+            pending.extend(self.words(range).streams());
+        }
+        if let Some(range) = heap {
+            pending.extend(self.words(range).handles());
+        }
+        pending.retain(|(_, bytes)| !bytes.is_empty());
+        pending
+    }
+
+    fn words(&mut self, range: Range<usize>) -> MemoryWords<'_> {
+        let (words, _) = self.caller.bytes(range.start, range.len()).unwrap_or_default().as_chunks();
+        MemoryWords { start: range.start, words }
     }
 }

@@ -99,6 +99,7 @@ impl FileCall<'_> {
     ) {
         self.collect_mapped(inode, bytes.clone());
         edit(&mut self.files.store.edit(inode, &mut self.files.names.clock), &self.caller.scratch);
+        self.files.persist_for_writer(inode, &bytes);
         self.files.refresh_mapped(inode, bytes);
         self.touch(inode);
         self.notify_use(inode, IN_MODIFY);

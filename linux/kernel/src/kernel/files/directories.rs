@@ -7,6 +7,7 @@ use super::inodes::{InodeKind, LinkTarget, Mount};
 use super::paths::{PathArgument, PathTarget, ResolveFlags};
 use super::shared::is_shared;
 use super::status::inode_number;
+use super::store::WHOLE_FILE;
 use super::{FileCall, InodeId, NodeFiles, file_calls};
 use crate::kernel::CallStop::Errno;
 use crate::kernel::base::ObjectId;
@@ -73,7 +74,7 @@ fn position_of(name: &[u8], salt: u64) -> u64 {
 impl NodeFiles {
     /// Whether the changes of an inode go to the node's own disk.
     pub(super) fn is_on_disk(&self, inode: InodeId) -> bool {
-        !is_shared(inode) && self.inode(inode).mount == Mount::Disk
+        if is_shared(inode) { self.store.is_writer_of(inode) } else { self.inode(inode).mount == Mount::Disk }
     }
 
     /// Whether a directory is `ancestor` or lies below it.
@@ -122,6 +123,7 @@ impl FileCall<'_> {
             self.files.names.change(changes.collect());
         } else {
             changes.for_each(|(entry, inode)| _ = self.files.names.set(&entry, inode));
+            self.files.persist_for_writer(entries[0].0.directory, &WHOLE_FILE);
         }
         for (target, _) in entries {
             self.touch(target.directory);

@@ -2,7 +2,7 @@
 
 use super::inodes::InodeKind;
 use super::names::ROOT;
-use super::shared::is_shared;
+use super::shared::{is_shared, without_mount};
 use super::{FileCall, InodeId, NodeFiles, PowerDamage};
 use seedfast_sim::{BTreeMap, BTreeSet};
 
@@ -19,6 +19,8 @@ pub(in crate::kernel) struct CrashRemains {
     pub(super) torn_pid_files: BTreeSet<InodeId>,
     /// The last of the inodes that the test and the setup have created, which are never cleaned up.
     pub(super) last_installed: InodeId,
+    /// A file of this node that a power loss has spared, because its shared volume is on no disk.
+    pub(in crate::kernel) spared_file: Option<String>,
     pub(super) data: super::reloads::DataFiles,
 }
 
@@ -33,7 +35,9 @@ impl NodeFiles {
     /// No server can tell such a file from that of an instance that is just starting, and PostgreSQL refuses to start.
     /// A complete one stays, because a server has to notice that its process is gone.
     pub(in crate::kernel) fn remove_torn_pid_files(&mut self) -> Vec<String> {
-        let is_torn = |id: InodeId| self.store.length(id) == 0 || self.remains.torn_pid_files.contains(&id);
+        let is_torn = |id: InodeId| {
+            self.store.length(id) == 0 || self.remains.torn_pid_files.contains(&without_mount(id))
+        };
         let files = self
             .inodes
             .own

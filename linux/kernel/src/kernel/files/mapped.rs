@@ -143,7 +143,9 @@ impl FileCall<'_> {
     pub(super) fn collect_mapped_on_disk(&mut self) {
         let on_disk =
             self.files.mapped.own.keys().filter(|inode| self.files.inode(**inode).mount == Mount::Disk);
-        for inode in on_disk.copied().collect::<Vec<_>>() {
+        // A mapping keeps its file open, and only an open inode shows its mount.
+        let shared = self.files.opened.values().filter(|inode| self.files.store.is_writer_of(**inode));
+        for inode in on_disk.chain(shared).copied().collect::<Vec<_>>() {
             self.collect_mapped(inode, WHOLE_FILE);
         }
     }

@@ -140,7 +140,7 @@ impl NodeFiles {
         let is_full = self.store.is_full;
         let volumes = self.shared.volumes.take();
         *self = NodeFiles { last_inode: system::EXECUTABLE, ..NodeFiles::default() };
-        self.store = FileStore::new(setup.disk);
+        self.store = FileStore::new(setup.node, setup.disk);
         self.store.is_full = is_full;
         self.machine.root = root::RootView::new(&setup.container);
         volumes.into_iter().for_each(|volumes| self.join_volumes(volumes));

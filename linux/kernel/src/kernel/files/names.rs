@@ -26,7 +26,7 @@ struct EntryChange {
     new: Option<InodeId>,
 }
 
-/// Entries that change atomically, such as the two of a rename.
+/// Entries that change atomically, such as the two of a rename. Its shared inodes are [`without_mount`].
 struct NameChange {
     stamp: ChangeStamp,
     entries: Vec<EntryChange>,
@@ -187,6 +187,16 @@ impl Namespace {
         Some(format!("{}/{}", self.path_of(*directory)?.trim_end_matches('/'), String::from_utf8_lossy(name)))
     }
 
+    /// Returns an inode that is [`without_mount`] as the first mount shows it in which it has a path.
+    pub(super) fn with_mount(&self, inode: InodeId) -> InodeId {
+        if !is_shared(inode) {
+            return inode;
+        }
+        let roots = self.own.by_inode.range((VOLUMES, EntryKey::default())..);
+        let mut in_mounts = roots.map(|(root, _)| in_mount_of(inode, *root));
+        in_mounts.find(|inode| self.path_of(*inode).is_some()).unwrap_or(inode)
+    }
+
     /// Sets or removes an entry, and returns what it referred to.
     pub(super) fn set(&mut self, key: &EntryKey, target: Option<InodeId>) -> Option<InodeId> {
         match self.shared_table(key.0) {
@@ -206,8 +216,11 @@ impl Namespace {
 
     /// Gives entries new targets, atomically. `None` removes an entry, and a rename lists its source first.
     pub(super) fn change(&mut self, targets: Vec<(EntryKey, Option<InodeId>)>) {
-        let entries =
-            targets.into_iter().map(|(key, new)| EntryChange { old: self.set(&key, new), key, new });
+        let entries = targets.into_iter().map(|(key, new)| EntryChange {
+            old: self.set(&key, new).map(without_mount),
+            key: (without_mount(key.0), key.1),
+            new: new.map(without_mount),
+        });
         let change = NameChange { entries: entries.collect(), stamp: self.clock };
         self.changed_directories.extend(change.directories());
         self.unsynced.push(change);
@@ -272,7 +285,7 @@ impl Namespace {
     /// Applies a sync whose contents need the journal up to a time. Returns whether any name became durable.
     pub(super) fn sync(&mut self, request: &SyncRequest, contents: ChangeStamp, rules: CrashRules) -> bool {
         let (before, count) = (request.before, self.unsynced.len());
-        let Some(inode) = request.inode else {
+        let Some(inode) = request.inode.map(without_mount) else {
             self.commit_journal(before);
             return self.unsynced.len() < count;
         };
@@ -298,7 +311,9 @@ impl Namespace {
         };
         let mut path = Vec::new();
         if rules.names_on_sync == NamesOnSync::OwnPath {
-            path.extend(std::iter::successors(Some(inode), |inode| Some(self.entry_of(*inode)?.0)));
+            let ancestors =
+                std::iter::successors(Some(self.with_mount(inode)), |inode| Some(self.entry_of(*inode)?.0));
+            path.extend(ancestors.map(without_mount));
         }
         if is_directory || journal > self.journal || !path.is_empty() {
             self.commit(|change| {
@@ -329,8 +344,10 @@ impl Namespace {
 
     fn describe(&self, change: &NameChange, exceeds_ext4: bool) -> Option<NameLoss> {
         let (first, last) = (change.entries.first()?, change.entries.last()?);
-        let path = self.path_of_entry(&last.key)?;
-        let source = self.path_of_entry(&first.key)?;
+        let path_of =
+            |(directory, name): &EntryKey| self.path_of_entry(&(self.with_mount(*directory), name.clone()));
+        let path = path_of(&last.key)?;
+        let source = path_of(&first.key)?;
         let what = match (change.entries.len(), last.new) {
             (1, Some(_)) => format!("the creation of {path}"),
             (1, None) => format!("the removal of {path}"),
@@ -341,7 +358,7 @@ impl Namespace {
             source,
             path,
             inode: last.new,
-            directory: self.path_of(last.key.0)?,
+            directory: self.path_of(self.with_mount(last.key.0))?,
             exceeds_ext4,
         })
     }

@@ -2,7 +2,7 @@
 
 use super::leftovers::CrashRemains;
 use super::names::NameLoss;
-use super::store::{FileLoss, PAGE, PowerCut};
+use super::store::{FileLoss, PAGE, PowerCut, WHOLE_FILE};
 use super::{FileCall, NodeFiles};
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction};
 use seedfast_sim::sorting::SharedSort;
@@ -63,6 +63,7 @@ impl FileCall<'_> {
         self.release_files();
         // An idle node may have had no turn since the warm-up.
         self.finish_first_boot();
+        self.cut_power_of_volumes();
         self.files.remains.power_losses += 1;
         let number = self.files.remains.power_losses;
         // Linux keeps this error only in memory.
@@ -99,7 +100,7 @@ impl FileCall<'_> {
             );
         }
         for loss in store.lose_power(&cut, names) {
-            let Some(path) = names.path_of(loss.inode) else { continue };
+            let Some(path) = names.path_of(names.with_mount(loss.inode)) else { continue };
             lines.push((loss_action(ActionVerb::LoseData, &path, loss.describe(&path)), loss.exceeds_ext4));
             let name = path.rsplit('/').next().unwrap_or(&path);
             torn_pid_files.extend(super::leftovers::is_pid_file(name.as_bytes()).then_some(loss.inode));
@@ -115,6 +116,12 @@ impl FileCall<'_> {
         findings.borrow_mut().extend(harsh.map(|(line, _)| format!("{host}: {}", line.text)));
         store.account.push(lines.into_iter().map(|(line, _)| line).collect());
         self.empty_run_directories();
+        // The copies that readers have mapped outlast this node's program, and must not keep what was lost.
+        for inode in Vec::from_iter(self.files.mapped.shared.keys().copied()) {
+            if self.files.store.is_writer_of(self.files.names.with_mount(inode)) {
+                self.files.refresh_mapped(inode, WHOLE_FILE);
+            }
+        }
     }
 
     /// Prepares the file system after a crash, and returns what each power loss has taken.

@@ -49,7 +49,7 @@ impl NodeFiles {
         if needed > self.store.free(volume).pages {
             return Err(Errno(ENOSPC));
         }
-        Ok(needed > 0 && volume == Volume::Disk)
+        Ok(needed > 0 && (volume == Volume::Disk || self.store.is_writer_of(inode)))
     }
 
     /// Returns the volume of a directory, if it has room for another inode.
@@ -92,13 +92,14 @@ impl FileCall<'_> {
             (_, needed) = store.unallocated(inode, &bytes);
         }
         let pages = pages_of(&bytes);
+        let is_on_disk = volume == Volume::Disk || store.is_writer_of(inode);
         let is_copied = self.cluster.files.crash_rules.copies_on_write
-            && volume == Volume::Disk
+            && is_on_disk
             && store.written_pages(inode, pages.start).next().is_some_and(|page| page < pages.end);
         if bytes.is_empty() || (is_copied && free == 0) {
             return Err(Errno(ENOSPC));
         }
-        Ok((bytes, is_copied || (needed > 0 && volume == Volume::Disk)))
+        Ok((bytes, is_copied || (needed > 0 && is_on_disk)))
     }
 
     pub(super) fn truncate_inode(&mut self, inode: InodeId, length: u64) -> CallResult<()> {
@@ -236,7 +237,10 @@ impl FileCall<'_> {
             _ if magic == disk_magic => [store.capacity(Volume::Disk), store.free(Volume::Disk)],
             _ => [VolumeSpace::default(); 2],
         };
-        if magic == disk_magic && store.is_full && !is_shared {
+        if magic == disk_magic
+            && store.is_full
+            && !file.inode().is_some_and(|inode| self.files.is_off_disk(inode))
+        {
             free.pages = 0;
         }
         let is_read_only = file.inode().is_some_and(|inode| self.files.check_writable_mount(inode).is_err());

@@ -2,7 +2,6 @@
 
 use super::data::CHANGE;
 use super::inodes::Mount;
-use super::shared::is_shared;
 use super::store::{DiskTask, SyncRequest, WHOLE_FILE};
 use super::{FileCall, InodeId, file_calls};
 use crate::kernel::CallStop::{self, Errno};
@@ -13,7 +12,7 @@ use crate::kernel::{CallPhase, CallResult};
 use libc::*;
 use std::ops::Range;
 
-/// The time that a sync takes on a shared volume, in nanoseconds.
+/// The time that a sync takes on a shared volume that is not on the node's disk, in nanoseconds.
 const SHARED_SYNC: u64 = 200_000;
 
 flags! {
@@ -50,7 +49,8 @@ impl FileCall<'_> {
         if inode.is_some_and(|inode| self.files.inode(inode).mount == Mount::Memory) {
             return self.caller.pause(CHANGE);
         }
-        if inode.is_some_and(is_shared) {
+        if let Some(inode) = inode.filter(|inode| self.files.is_off_disk(*inode)) {
+            self.files.persist_for_writer(inode, &bytes);
             return self.caller.pause(SHARED_SYNC);
         }
         let before = self.files.names.clock;
@@ -99,7 +99,7 @@ impl FileCall<'_> {
         let Ok(inode) = self.open_inode(self.caller.object_id(fd)?).map(|open| open.inode) else {
             return Ok(0);
         };
-        if is_shared(inode) {
+        if self.files.is_off_disk(inode) {
             return self.wait_for_sync(Some(inode), WHOLE_FILE, false).map(|()| 0);
         }
         self.wait_for_sync(None, WHOLE_FILE, false)?;

@@ -244,6 +244,7 @@ impl Kernel {
 
     /// Discards all processes, without closing what they have open.
     pub fn discard_processes(&mut self) {
+        self.search_buffers(false);
         if self.supervisor.is_running && !self.supervisor.is_preparing {
             let blocks = self.program.processes.created / ID_BLOCK + 1;
             self.operator.used_ids = (self.operator.used_ids + blocks * ID_BLOCK) % ID_RANGE;

@@ -59,6 +59,9 @@ pub(in crate::kernel) struct SharedSocket {
 pub struct VolumeMail {
     /// The nodes that need a turn.
     pub woken: PeerSet,
+    /// The nodes that have lost power at this instant, and the readers of their volumes.
+    pub(in crate::kernel) unpowered: PeerSet,
+    pub(in crate::kernel) readers_of_unpowered: PeerSet,
     /// The messages for each node, with their senders.
     inboxes: BTreeMap<u8, Vec<(u8, VolumeMessage)>>,
     /// The sockets by the inode numbers of their files.
@@ -76,6 +79,17 @@ impl VolumeMail {
 
     pub(in crate::kernel) fn receive(&mut self, node: u8) -> Vec<(u8, VolumeMessage)> {
         self.inboxes.remove(&node).unwrap_or_default()
+    }
+
+    /// Returns a reader that has yet to lose power with its writer. Nodes may read each other's volumes, so each is
+    /// returned only once until there is no other.
+    pub fn next_unpowered(&mut self, is_reachable: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        let next = self.readers_of_unpowered.and_not(self.unpowered).iter().find(|node| is_reachable(*node));
+        if next.is_none() {
+            self.unpowered = PeerSet::EMPTY;
+            self.readers_of_unpowered = PeerSet::EMPTY;
+        }
+        next
     }
 
     /// Returns the number of a new connection.

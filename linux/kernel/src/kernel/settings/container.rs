@@ -1,5 +1,6 @@
 //! What a node has in common with a container: a root of its own, mounts, a user and a working directory.
 
+use seedfast_boundary::PeerSet;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -103,6 +104,16 @@ pub struct SharedMount {
     pub subpath: PathBuf,
     /// Whether it is known to show a regular file.
     pub is_file: bool,
+    /// Without one, the volume is on no disk, and power losses spare it.
+    pub writer: Option<VolumeWriter>,
+}
+
+/// The node on whose disk a shared volume is.
+#[derive(Clone, Copy)]
+pub struct VolumeWriter {
+    pub node: u8,
+    /// The nodes that lose power with it, because they may have seen its unsynced changes.
+    pub readers: PeerSet,
 }
 
 /// What a shared volume, or a file in it, begins as.

@@ -205,7 +205,7 @@ pub(super) fn finish(
         }
         VolumeName::Anonymous(name) => name,
     });
-    note("shared volumes, which power losses and disk faults spare", &shared.collect());
+    note("shared volumes", &shared.collect());
     if !knows_boot && !document.contains_key("warm_up") {
         cluster = cluster.warm_up(WARM_UP);
     }

@@ -147,7 +147,7 @@ impl ProgramScene {
             };
         }
         let mut deadlocks = self.judge_locks();
-        self.watch.find_unflushed(&self.kernels);
+        self.watch.find_unflushed(&self.kernels, &self.settings.names, self.healing.end());
         let mut failures = history_failures(&mut self.lines.history);
         // An anomaly is the better account of the same loss.
         if failures.is_empty()

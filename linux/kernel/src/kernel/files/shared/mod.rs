@@ -1,8 +1,9 @@
 //! The volumes that several nodes mount, as the containers of one host do.
 //!
 //! They exist once, and a node borrows them for each turn, so that the usual calls work on them and all nodes see each
-//! change at once. They have no simulated disk: a node's power loss cannot undo what other nodes may have read. Like a
-//! kill, it only closes the node's files and releases its locks.
+//! change at once. A volume with one writer is on that node's disk: the writer syncs it and loses its unsynced changes,
+//! and the readers lose power too, because they may have seen those. Any other volume has no disk, so a power loss only
+//! closes the node's files and releases its locks, as a kill does.
 
 mod contents;
 mod ids;
@@ -10,17 +11,20 @@ mod ids;
 pub(super) use ids::{InodeMap, VOLUMES, in_mount, in_mount_of, is_shared, mount_index, without_mount};
 
 use super::inodes::{FileTimes, Inode, InodeKind};
+use super::leftovers::is_pid_file;
 use super::locks::LockTable;
 use super::mapped::MappedFile;
-use super::names::EntryTable;
+use super::names::{ChangeStamp, EntryTable};
 use super::store::SharedContents;
 use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::CallStop::Refused;
+use crate::kernel::settings::container::{MountSource, SharedMount};
 use crate::kernel::{CallResult, CallStop};
-use seedfast_boundary::PeerSet;
+use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::BTreeMap;
 use std::cell::RefCell;
 use std::mem::swap;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -39,6 +43,8 @@ struct LentFiles {
     contents: SharedContents,
     mapped: BTreeMap<InodeId, MappedFile>,
     state: VolumeState,
+    /// The latest stamp of the nodes that mount a volume with a writer. Any of them may stamp a change of its files.
+    clock: ChangeStamp,
 }
 
 /// What the nodes have in common beside the files themselves. Its inodes are [`without_mount`].
@@ -54,6 +60,8 @@ pub(super) struct VolumeState {
     pub(super) watches: BTreeMap<(InodeId, u8), u32>,
     /// The node whose running program has opened each FIFO.
     fifos: BTreeMap<InodeId, u8>,
+    /// The time up to which other nodes have committed the journal of each writer.
+    commits: BTreeMap<u8, ChangeStamp>,
 }
 
 /// One node's access to the shared volumes.
@@ -107,6 +115,26 @@ impl NodeFiles {
         swap(&mut self.shared.state, &mut lent.state);
         self.store.exchange_shared(&mut lent.contents);
         self.shared.is_borrowed = !self.shared.is_borrowed;
+        if !self.store.writers.is_empty() {
+            lent.clock = lent.clock.max(self.names.clock);
+            self.names.clock = lent.clock;
+        }
+    }
+
+    /// Whether an inode is in a shared volume that is not on this node's disk.
+    pub(super) fn is_off_disk(&self, inode: InodeId) -> bool {
+        is_shared(inode) && !self.store.is_writer_of(inode)
+    }
+
+    /// Makes a range of an inode on another node's disk durable at once, with all earlier names. That is the effect of
+    /// a reader's sync, and of each change by a program that runs outside the faults.
+    pub(super) fn persist_for_writer(&mut self, inode: InodeId, bytes: &Range<u64>) {
+        if let Some(writer) = self.store.writer_of(inode).filter(|_| self.is_off_disk(inode)) {
+            self.shared.state.commits.insert(writer, self.names.clock);
+            if matches!(self.inode(inode).kind, InodeKind::File) {
+                self.store.edit(inode, &mut self.names.clock).make_durable(bytes);
+            }
+        }
     }
 
     /// Adds an inode to the file system of a directory.
@@ -194,6 +222,31 @@ impl FileCall<'_> {
                 );
                 Err(Refused(what.leak()))
             }
+        }
+    }
+
+    /// Begins a power loss: passes it on to the readers of this node's volumes, and notes a file that it spares.
+    pub(super) fn cut_power_of_volumes(&mut self) {
+        let node = self.node.setup.node;
+        let mut mail = self.progress.volumes.borrow_mut();
+        mail.unpowered = mail.unpowered.with(NodeId(node));
+        for mount in &self.node.setup.container.mounts {
+            if let MountSource::Shared(SharedMount { writer: Some(writer), .. }) = &mount.source
+                && writer.node == node
+            {
+                mail.readers_of_unpowered = mail.readers_of_unpowered.or(writer.readers);
+            }
+        }
+        let NodeFiles { names, store, shared, remains, .. } = &mut *self.files;
+        if let Some(before) = shared.state.commits.remove(&node) {
+            names.commit_journal(before);
+        }
+        // Locks and pid files hold nothing that has to survive.
+        let with_data = store.spared.iter().filter(|inode| store.length(**inode) > 0);
+        let mut paths = with_data.filter_map(|inode| names.path_of(names.with_mount(*inode)));
+        if remains.spared_file.is_none() {
+            remains.spared_file =
+                paths.find(|path| !is_pid_file(path.as_bytes()) && !path.ends_with(".lock"));
         }
     }
 

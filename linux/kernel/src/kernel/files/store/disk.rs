@@ -7,6 +7,7 @@ use super::file::{DiskBlock, RegularFile};
 use super::image::{FileChange, PageVersion};
 use super::{FileStore, PAGE, pages_of};
 use crate::kernel::files::names::ChangeStamp;
+use crate::kernel::files::shared::{is_shared, without_mount};
 use crate::kernel::files::{FileCall, InodeId, NodeFiles};
 use crate::kernel::{Awaited, CallStop};
 use seedfast_boundary::random::Random;
@@ -32,7 +33,7 @@ pub(in crate::kernel) struct SyncRequest {
 
 impl SyncRequest {
     fn inodes(&self) -> RangeInclusive<InodeId> {
-        self.inode.map_or(0..=InodeId::MAX, |inode| inode..=inode)
+        self.inode.map(without_mount).map_or(0..=InodeId::MAX, |inode| inode..=inode)
     }
 }
 
@@ -191,9 +192,9 @@ impl FileStore {
 impl FileCall<'_> {
     /// Continues the call when a task of the disk has succeeded, and fails it otherwise.
     pub(in crate::kernel) fn wait_for_disk(&mut self, task: DiskTask) -> CallStop {
-        let FileStore { disk, files, .. } = &mut self.files.store;
+        let FileStore { disk, files, node, .. } = &mut self.files.store;
         if let DiskTask::Sync(request) = &task {
-            files.own.range_mut(request.inodes()).for_each(|(_, file)| file.is_writing_back = true);
+            files.of_node_mut(*node, request.inodes()).for_each(|file| file.is_writing_back = true);
         }
         disk.tickets += 1;
         self.caller.call.ticket = Some(disk.tickets);
@@ -234,7 +235,12 @@ impl FileCall<'_> {
     /// Applies the result of a sync. As on Linux, the loss of dirty pages is recorded in their file, from where each
     /// descriptor reports it, and any other failure goes only to the caller.
     fn sync_completed(&mut self, request: &SyncRequest, completion: &Completion) -> Result<(), i32> {
-        let written = request.inode.filter(|_| !self.files.store.disk.writes.is_empty());
+        let FileStore { disk, files, .. } = &self.files.store;
+        let has_writes = |inode: &InodeId| match files.get(inode) {
+            Some(file) if is_shared(*inode) => !file.dirty(&request.bytes, request.before).is_empty(),
+            _ => !disk.writes.is_empty(),
+        };
+        let written = request.inode.filter(has_writes);
         let failure = written
             .and_then(|inode| self.take_failing_sync(inode))
             .map(|()| Completion::Failed(Failure::Device));
@@ -248,7 +254,7 @@ impl FileCall<'_> {
         // Writes reserve their space, so a full disk does not fail a sync.
         if !matches!(completion, Completion::Done | Completion::Failed(Failure::NoSpace)) {
             let mut is_recorded = request.inode.is_none();
-            for (_, file) in store.files.own.range_mut(request.inodes()) {
+            for file in store.files.of_node_mut(store.node, request.inodes()) {
                 if !file.dirty(&request.bytes, request.before).is_empty() {
                     file.fail_sync(request, !rules.copies_on_write, self.random);
                     is_recorded = true;
@@ -258,7 +264,7 @@ impl FileCall<'_> {
             return if is_recorded { Ok(()) } else { Err(libc::EIO) };
         }
         let mut journal_needed = 0;
-        for (_, file) in store.files.own.range_mut(request.inodes()) {
+        for file in store.files.of_node_mut(store.node, request.inodes()) {
             journal_needed = journal_needed.max(file.journal_needed(request));
             file.commit(&request.bytes, request.before);
         }

@@ -2,9 +2,11 @@
 
 use super::Volume;
 use super::image::{FileChange, FileImage, PageVersion, pages_of};
+use crate::kernel::files::InodeId;
 use crate::kernel::files::names::ChangeStamp;
+use crate::kernel::files::shared::InodeMap;
 use seedfast_sim::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 /// All bytes that a file can have.
 pub(in crate::kernel) const WHOLE_FILE: Range<u64> = 0..i64::MAX as u64;
@@ -18,8 +20,11 @@ pub(super) struct DiskBlock {
 
 #[derive(Default)]
 pub(super) struct RegularFile {
-    /// Unless this is the disk, the file has only its visible image.
     pub(super) volume: Volume,
+    /// The node on whose disk a shared file is, if any. Such a file has no blocks, so it never leaves the cache.
+    pub(super) writer: Option<u8>,
+    /// Whether it is kept only because a power loss can bring it back.
+    pub(super) is_removed: bool,
     pub(super) visible: FileImage,
     pub(super) durable: FileImage,
     pub(super) unsynced: Vec<(ChangeStamp, FileChange)>,
@@ -37,7 +42,28 @@ pub(super) struct RegularFile {
     pub(super) writes_through: bool,
 }
 
+impl InodeMap<RegularFile> {
+    /// Returns the files of a node, and the shared ones on its disk.
+    pub(super) fn of_node(&self, node: u8) -> impl Iterator<Item = (&InodeId, &RegularFile)> {
+        self.own.iter().chain(self.shared.iter().filter(move |(_, file)| file.writer == Some(node)))
+    }
+
+    pub(super) fn of_node_mut(
+        &mut self,
+        node: u8,
+        inodes: RangeInclusive<InodeId>,
+    ) -> impl Iterator<Item = &mut RegularFile> {
+        let shared = self.shared.range_mut(inodes.clone()).filter(move |(_, file)| file.writer == Some(node));
+        self.own.range_mut(inodes).chain(shared).map(|(_, file)| file)
+    }
+}
+
 impl RegularFile {
+    /// Whether it is on a disk. Any other file has only its visible image.
+    pub(super) fn has_disk(&self) -> bool {
+        self.volume == Volume::Disk || self.writer.is_some()
+    }
+
     /// Returns the last version before a time of each page in a range that is not durable.
     pub(super) fn dirty(&self, bytes: &Range<u64>, before: ChangeStamp) -> BTreeMap<u64, PageVersion> {
         let (pages, mut dirty) = (pages_of(bytes), BTreeMap::new());

@@ -56,7 +56,7 @@ impl NodeFiles {
     }
 
     fn has_writes_before(&self, before: ChangeStamp) -> bool {
-        self.store.files.own.values().any(|file| file.has_writes_before(before))
+        self.store.files.of_node(self.store.node).any(|(_, file)| file.has_writes_before(before))
     }
 
     /// Returns the work of the round that has just begun.
@@ -72,7 +72,7 @@ impl NodeFiles {
         }
         if CrashRules::of(file_system, false).flushes_before_rename {
             // The rename has started the write-back, which the commit after its own completes.
-            for (&inode, file) in &self.store.files.own {
+            for (&inode, file) in self.store.files.of_node(self.store.node) {
                 let renamed = self.names.replaced_at(inode);
                 let renamed = renamed.filter(|at| *at < rounds[commit] && file.has_writes_before(*at));
                 tasks.extend(renamed.map(|at| sync(Some(inode), at)));

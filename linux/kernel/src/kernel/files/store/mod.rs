@@ -23,14 +23,14 @@ pub(super) use usage::{SharedContents, Volume, VolumeSpace};
 
 use super::InodeId;
 use super::names::{ChangeStamp, Namespace};
-use super::shared::InodeMap;
+use super::shared::{InodeMap, mount_index, without_mount};
 use crate::kernel::settings::DiskSetup;
 use crate::platform::FileContents;
 use disk::DiskQueue;
 use file::{DiskBlock, RegularFile};
 use flusher::Flusher;
 use image::{FileChange, FileImage, ZEROS, split_into_pages};
-use seedfast_sim::{BTreeSet, Formatted};
+use seedfast_sim::{BTreeMap, BTreeSet, Formatted};
 use std::ops::Range;
 use std::sync::Arc;
 use usage::SpaceUsage;
@@ -44,6 +44,11 @@ pub(in crate::kernel) struct FileStore {
     files: InodeMap<RegularFile>,
     /// The files that were removed, as long as a power loss can bring them back.
     removed: BTreeSet<InodeId>,
+    node: u8,
+    /// The writers of the shared volumes that have one, by the positions of their mounts.
+    pub(super) writers: BTreeMap<usize, u8>,
+    /// The files that this node has changed in the other shared volumes.
+    pub(super) spared: BTreeSet<InodeId>,
     setup: DiskSetup,
     flusher: Flusher,
     /// Whether a fault has taken all free blocks. Calls learn that from their write of the journal.
@@ -68,7 +73,7 @@ pub(super) struct FileEditor<'a> {
 impl FileEditor<'_> {
     fn record(&mut self, change: FileChange) {
         self.space.account(self.file, |file| file.visible.apply(&change));
-        if self.file.volume != Volume::Disk {
+        if !self.file.has_disk() {
             return;
         }
         if let Some(pages) = change.discarded() {
@@ -150,14 +155,25 @@ impl FileEditor<'_> {
 }
 
 impl FileStore {
-    pub(super) fn new(setup: DiskSetup) -> Self {
-        FileStore { setup, ..FileStore::default() }
+    pub(super) fn new(node: u8, setup: DiskSetup) -> Self {
+        FileStore { node, setup, ..FileStore::default() }
+    }
+
+    /// Returns the node on whose disk an inode of a shared volume is.
+    pub(super) fn writer_of(&self, inode: InodeId) -> Option<u8> {
+        self.writers.get(&mount_index(inode)?).copied()
+    }
+
+    /// Whether an inode is in a shared volume on this node's disk.
+    pub(super) fn is_writer_of(&self, inode: InodeId) -> bool {
+        self.writer_of(inode) == Some(self.node)
     }
 
     /// Charges a new inode of any kind, and what it will hold, to a volume.
     pub(super) fn create(&mut self, inode: InodeId, volume: Volume) {
         self.space.of(volume).inodes += 1;
-        self.files.insert(inode, RegularFile { volume, ..RegularFile::default() });
+        let writer = self.writer_of(inode);
+        self.files.insert(inode, RegularFile { volume, writer, ..RegularFile::default() });
     }
 
     /// Makes all later changes of a file durable at once.
@@ -166,7 +182,11 @@ impl FileStore {
     }
 
     pub(super) fn edit<'a>(&'a mut self, inode: InodeId, clock: &'a mut ChangeStamp) -> FileEditor<'a> {
-        FileEditor { file: self.files.entry(inode).or_default(), space: &mut self.space, clock }
+        let file = self.files.entry(inode).or_default();
+        if file.volume == Volume::Shared && !file.has_disk() && !file.writes_through {
+            self.spared.insert(without_mount(inode));
+        }
+        FileEditor { file, space: &mut self.space, clock }
     }
 
     /// Replaces the contents of a file that is not on the disk.
@@ -205,7 +225,10 @@ impl FileStore {
 
     /// Makes all changes durable at once, as a write-back would have.
     pub(super) fn commit_all(&mut self, names: &mut Namespace) {
-        self.files.own.values_mut().for_each(|file| file.commit(&WHOLE_FILE, names.clock));
+        self.files
+            .of_node_mut(self.node, 0..=InodeId::MAX)
+            .for_each(|file| file.commit(&WHOLE_FILE, names.clock));
+        self.spared.clear();
         names.commit_journal(names.clock);
         self.discard_removed(names);
     }
@@ -216,7 +239,7 @@ impl FileStore {
 
     /// Frees the space of a file that has no name, descriptor or mapping any more.
     pub(in crate::kernel) fn reclaim(&mut self, inode: InodeId) {
-        let Some(file) = self.files.get_mut(&inode).filter(|_| !self.removed.contains(&inode)) else {
+        let Some(file) = self.files.get_mut(&inode).filter(|file| !file.is_removed) else {
             return;
         };
         self.space.account(file, |file| file.visible = Default::default());
@@ -224,10 +247,12 @@ impl FileStore {
         if file.volume != Volume::Unlimited {
             self.space.of(file.volume).inodes -= 1;
         }
-        if file.volume == Volume::Disk {
-            self.removed.insert(inode);
-        } else {
+        file.is_removed = true;
+        if !file.has_disk() {
             self.files.remove(&inode);
+        } else if file.writer.is_none_or(|writer| writer == self.node) {
+            // If a reader was the last to close it, only a power loss discards it.
+            self.removed.insert(without_mount(inode));
         }
     }
 

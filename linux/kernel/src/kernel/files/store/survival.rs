@@ -8,7 +8,7 @@
 
 use super::file::RegularFile;
 use super::image::{FileChange, FileImage, PageVersion};
-use super::{FileStore, PAGE, SECTOR, Volume};
+use super::{FileStore, PAGE, SECTOR};
 use crate::kernel::file_system::CrashRules;
 use crate::kernel::files::InodeId;
 use crate::kernel::files::names::{ChangeStamp, Namespace};
@@ -251,21 +251,22 @@ impl RegularFile {
 impl FileStore {
     /// Returns the times of the changes that are ordered with those of names, in no order.
     pub(in crate::kernel) fn journalled_stamps(&self) -> impl Iterator<Item = ChangeStamp> {
-        self.files.own.values().flat_map(|file| file.stamps(FileChange::is_journalled))
+        self.files.of_node(self.node).flat_map(|(_, file)| file.stamps(FileChange::is_journalled))
     }
 
     /// Draws what is left of the files that still have a name, and empties the cache.
     pub(in crate::kernel) fn lose_power(&mut self, cut: &PowerCut, names: &Namespace) -> Vec<FileLoss> {
-        let (removed, mut losses) = (std::mem::take(&mut self.removed), Vec::new());
-        self.space.of(Volume::Disk).inodes = 0;
-        self.files.own.retain(|&inode, file| {
-            if file.volume != Volume::Disk {
+        let mut losses = Vec::new();
+        self.removed.clear();
+        let mut survives = |&inode: &InodeId, file: &mut RegularFile| {
+            if !file.has_disk() || file.writer.is_some_and(|writer| writer != self.node) {
                 return true;
             }
             let has_name = names.links(inode) > 0;
-            self.space.of(Volume::Disk).inodes += u64::from(has_name);
+            let used = self.space.of(file.volume);
+            used.inodes = used.inodes + u64::from(has_name) - u64::from(!file.is_removed);
             if has_name {
-                if removed.contains(&inode) {
+                if file.is_removed {
                     self.space.account(file, |file| {
                         file.visible = file.durable.clone();
                         file.unsynced.iter().for_each(|(_, change)| file.visible.apply(change));
@@ -278,7 +279,8 @@ impl FileStore {
             self.space.account(file, |file| {
                 let blocks = std::mem::take(&mut file.blocks);
                 *file = RegularFile {
-                    volume: Volume::Disk,
+                    volume: file.volume,
+                    writer: file.writer,
                     visible: durable.clone(),
                     durable,
                     blocks,
@@ -288,7 +290,9 @@ impl FileStore {
             });
             file.evict(0..u64::MAX);
             has_name
-        });
+        };
+        self.files.own.retain(&mut survives);
+        self.files.shared.retain(&mut survives);
         losses
     }
 }

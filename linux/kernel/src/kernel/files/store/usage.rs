@@ -176,8 +176,14 @@ impl NodeFiles {
     fn count_former_pages(&mut self, rules: CrashRules) {
         let NodeFiles { store, names, .. } = self;
         store.space.counted_at = names.clock;
-        let removed: usize = store.removed.iter().map(|inode| store.files.own[inode].former_pages()).sum();
-        let replaced = store.files.own.values().map(RegularFile::former_pages).sum::<usize>() - removed;
+        let removed: usize = store
+            .removed
+            .iter()
+            .filter_map(|inode| store.files.get(inode))
+            .map(RegularFile::former_pages)
+            .sum();
+        let replaced =
+            store.files.of_node(store.node).map(|(_, file)| file.former_pages()).sum::<usize>() - removed;
         let of_names = names.unsynced_stamps().count() / (PAGE / METADATA) as usize;
         if removed + replaced + of_names <= MOST_FORMER_PAGES {
             return;
@@ -185,7 +191,8 @@ impl NodeFiles {
         // Only the larger share becomes durable, so that a missing sync of anything else can still show.
         let commits_files = replaced > removed + of_names;
         if commits_files {
-            let files = store.files.own.values_mut().filter(|file| file.former_pages() > 0);
+            let files =
+                store.files.of_node_mut(store.node, 0..=InodeId::MAX).filter(|file| file.former_pages() > 0);
             files.for_each(|file| file.commit(&WHOLE_FILE, names.clock));
         }
         if !commits_files || rules.orders_lengths {
