@@ -242,3 +242,142 @@ fn a_stored_campaign_keeps_its_warnings() {
     let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns/evidence");
     crate::fakes::seedfast(&["merge", stored]).exits(1).prints("2 failed exits").prints("DOUBTFUL");
 }
+
+#[test]
+fn an_inline_script_of_a_test_or_a_judge_stops_at_the_line_that_fails() {
+    let scratch = Scratch::new("evidence-scripts");
+    let run = |table: &str, script: &str| {
+        scratch.put(
+            "c.toml",
+            format!("faults = []\nclient.c.command = 'echo a'\n{table}.command = '''{script}'''"),
+        );
+        in_directory(&scratch, &format!("{RUN} --seeds 0..1"))
+    };
+    for (script, line) in [
+        ("true; test a = b; true", "line 1 of its script failed: true; test a = b; true"),
+        ("true\ntest a = b\ntrue", "line 2 of its script failed: test a = b"),
+        ("for n in 1 2; do\n  true\n  test $n = 1\ndone\ntrue", "line 3 of its script failed: test $n = 1"),
+        (
+            "trap 'echo done' EXIT\nis() {\n  test $1 = a\n}\nis a\nis b\ntrue",
+            "line 6 of its script failed: is b",
+        ),
+    ] {
+        for table in ["test.it", "judge.it"] {
+            run(table, script).exits(1).prints(line).prints("`|| true`");
+        }
+    }
+    let syntax = r#"false || true
+false && true
+test $? = 1 # it's kept
+text="one
+two $(echo "it's
+three")"
+test "$(echo $text)" = "one two it's three"
+cat >f <<'END'
+four
+END
+test "$(cat f)" = \
+    four
+case five in
+    four) false ;;
+    # between patterns
+    five)
+        echo six |
+            grep six ;;
+esac
+seven()
+{
+    true
+}
+if seven
+then test $((1 << 3)) = 8
+fi"#;
+    run("test.it", syntax).exits(0);
+    run("test.it", &format!("{syntax}\nfalse\ntrue")).exits(1).prints("line 27 of");
+    run("after_heal.it", "false; true").exits(0);
+    scratch.put("it.sh", "#!/bin/sh\nfalse\ntrue\n");
+    run("test.it", "./it.sh").exits(0);
+}
+
+#[test]
+fn a_stored_plan_keeps_the_status_of_the_last_command() {
+    let scratch = Scratch::new("evidence-stored");
+    scratch.put("c.toml", "faults = []\ntest.it.command = 'false; exit 7'");
+    let json = in_directory(&scratch, &format!("{RUN} --seeds 0..1 --json")).exits(1).json();
+    let bundle = read_text(scratch.0.join(json["failed"][0]["bundle"].as_str().unwrap()));
+    scratch.put("old.repro", bundle.replace("seedfast-strict-tests = 1\n", ""));
+    in_directory(&scratch, "replay old.repro").prints("exited with status 7");
+}
+
+#[test]
+fn a_binary_of_go_tests_is_asked_for_its_skipped_tests() {
+    let scratch = Scratch::new("evidence-go");
+    std::fs::copy("/bin/echo", scratch.file("shop.test")).unwrap();
+    let cluster = "faults = []\njudges.verbose.never = '-test.v'\ntest.it.command = './shop.test PASS'";
+    assert_eq!(result(&scratch, cluster), "verbose");
+}
+
+#[test]
+fn a_forbidden_line_in_a_buffer_is_a_warning() {
+    let scratch = Scratch::new("evidence-buffers");
+    // Each prints its text at its first start only.
+    let programs = [
+        ("/usr/bin/perl", r#"perl -e 'print "TEXT\n" if mkdir "seen"; sleep 99'"#),
+        (
+            "/usr/bin/perl",
+            r#"perl -e 'binmode STDOUT, ":encoding(latin1)"; print "TEXT\n" if mkdir "seen"; sleep 99'"#,
+        ),
+        ("/usr/bin/perl", r#"perl -e 'print "TEXT\n" if mkdir "seen"; sleep 99' | cat"#),
+        (
+            "/usr/bin/ruby",
+            r#"ruby --disable-gems -e 'puts "TEXT" if (Dir.mkdir "seen" rescue nil); sleep 99'"#,
+        ),
+        ("/usr/bin/sed", "(mkdir seen && echo TEXT; sleep 99) | sed s/a/a/"),
+    ];
+    let faults =
+        ["", "rules.r = { fault = 'kill', at = '1s' }", "rules.r = { fault = 'power_loss', at = '1s' }"];
+    for (_, program) in programs.into_iter().filter(|(path, _)| std::path::Path::new(path).exists()) {
+        let cases = faults.map(|fault| (fault, "bad sum", "buffered"));
+        for (fault, text, expected) in cases.into_iter().chain([("", "all is well", "")]) {
+            let command = program.replace("TEXT", text);
+            let cluster = format!(
+                "faults = []\nfaults_for = '2s'\nsettle = '2s'\njudges.j.never = 'bad sum'\n{fault}
+                server.it.command = '''echo starts; {command} '''"
+            );
+            assert_eq!(result(&scratch, &cluster), expected, "{cluster}");
+        }
+    }
+}
+
+#[test]
+fn a_panic_is_a_crash_wherever_the_server_writes_it() {
+    let scratch = Scratch::new("evidence-redirected");
+    for target in ["2>log", "2>/dev/null", "2>&1 | cat >log"] {
+        let panic =
+            r#"perl -e 'print STDERR $_ for "panic: ", "odd\n\n", "goroutine 1 [running]:\n"; exit 2'"#;
+        let cluster =
+            format!("faults = []\nserver.it.command = '''mkdir seen && {panic} {target}; sleep 99'''");
+        assert_eq!(result(&scratch, &cluster), "crash", "{target}");
+    }
+}
+
+#[test]
+fn the_setup_of_one_instance_does_not_excuse_that_of_another() {
+    let scratch = Scratch::new("evidence-setup");
+    let cluster =
+        "faults = []\nserver.it = { instances = 2, command = 'sleep 99', setup = 'test {instance} = 0' }";
+    assert_eq!(result(&scratch, cluster), "failed-setup");
+}
+
+#[test]
+fn a_script_may_have_thousands_of_steps() {
+    let scratch = Scratch::new("evidence-steps");
+    let step = |n: u32| format!("{{ at = '{}ms', fault = 'pause', on = 's', lasts = '1ms' }},\n", 2 * n);
+    let steps = String::from_iter((1..4_000).map(step));
+    let cluster = |last: &str| format!("server.s.command = 'sleep 99'\nscript.steps = [\n{steps}{last}]");
+    assert_eq!(result(&scratch, &cluster("")), "");
+    scratch.put("c.toml", cluster("{ at = '1h', fault = 'kill' }"));
+    in_directory(&scratch, RUN)
+        .exits(2)
+        .notes("line 4002: the rule `step 4000` begins when the faults have ended");
+}

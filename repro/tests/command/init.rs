@@ -111,6 +111,32 @@ fn each_kind_of_project_gets_its_command_and_what_it_lacks() {
 }
 
 #[test]
+fn the_variable_compose_file_selects_the_files() {
+    let files = |variables| {
+        [
+            ("compose.yaml", "services: { cache: { image: redis } }"),
+            ("compose.override.yaml", "services: { extra: { image: mongo } }"),
+            ("ops/db.yaml", "services: { db: { image: '${IMAGE}' } }"),
+            (".env", variables),
+        ]
+    };
+    let both = ["compose = [\"compose.yaml\", \"ops/db.yaml\"]", "cache:6379 db:5432", "!extra"];
+    finds(&files("IMAGE=postgres\nCOMPOSE_FILE=compose.yaml:./ops/db.yaml"), &both);
+    finds(&files("IMAGE=postgres\nCOMPOSE_PATH_SEPARATOR=,\nCOMPOSE_FILE=compose.yaml,ops/db.yaml"), &both);
+    finds(
+        &files("IMAGE=postgres\nCOMPOSE_FILE=ops/db.yaml"),
+        &["env_file = [\".env\"]", "db:5432", "!cache"],
+    );
+    finds(&files("COMPOSE_FILE=absent.yaml"), &["to do  cannot read absent.yaml"]);
+    finds(&files("COMPOSE_FILE="), &["compose = \"compose.yaml\"", "extra:27017"]);
+    let scratch = project(&files("COMPOSE_FILE=ops/db.yaml"));
+    let mut init = crate::binary::seedfast(&["init", "--no-trial"]);
+    crate::binary::ended(init.env("COMPOSE_FILE", "compose.yaml").current_dir(scratch.path()).output())
+        .exits(0);
+    assert!(read_text(scratch.file("cluster.toml")).contains("compose = [\"compose.yaml\"]"));
+}
+
+#[test]
 fn a_service_of_compose_gets_a_request_only_with_evidence_of_http() {
     let compose = "services:
   web: { build: web, ports: [25, 8000] }

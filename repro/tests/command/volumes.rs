@@ -30,6 +30,59 @@ fn a_crash_releases_locks_and_sockets_and_loses_no_write() {
     }
 }
 
+/// Runs `a`, which replaces a file of a volume once and then loses power, beside `b`, which mounts that volume too.
+fn with_power_loss(sync: &str, other: &str, line: &str) -> Ran {
+    let cluster = format!(
+        "faults = []\nsettle = '2s'\nrules.r = {{ fault = 'power_loss', on = 'a', at = '1s', lasts = '1s' }}
+        judges.durable = {{ never = 'lost the value' }}
+        [server.a]\nmounts.'/v'.volume = 'v'\ncommand = '''
+        if mkdir /data/begun; then sync; sleep 0.5; echo value >/v/new; mv /v/new /v/f; {sync}
+        else grep -qs value /v/f || echo lost the value; fi; echo serves; sleep 99'''\n{other}"
+    );
+    run(&project(&[("c.toml", &cluster)]), line)
+}
+
+const READER: &str =
+    "[server.b]\nmounts.'/v'.volume = 'v'\nread_only = '/v'\ncommand = 'echo reads; sleep 99'";
+const SEEDS: &str = "run c.toml --seeds 0..12 --jobs 1 --no-shrink --rerun 12";
+
+#[test]
+fn a_volume_with_one_writer_loses_what_that_has_not_synced() {
+    let writes_first =
+        format!("{READER}\n[after_boot.c]\nmounts.'/v'.volume = 'v'\ncommand = 'echo old >/v/f'");
+    for others in [READER, &writes_first] {
+        with_power_loss("", others, SEEDS).exits(1).prints("BROKEN").prints("/v/");
+        with_power_loss("sync /v/f", others, SEEDS).exits(1).prints("the directory /v was not synced");
+        with_power_loss("sync /v/f /v", others, SEEDS).exits(0);
+    }
+    with_power_loss("sync", READER, SEEDS).exits(0);
+    with_power_loss("", &READER.replace("reads;", "reads; sleep 0.8; sync /v/f;"), SEEDS).exits(0);
+}
+
+#[test]
+fn readers_lose_power_with_their_writer() {
+    let starts = |ran: Ran| ran.exits(0).out.matches("log         reads").count();
+    assert_eq!(starts(with_power_loss("sync", READER, LOGS)), 2);
+    // Each of the two reads the volume of the other.
+    let cluster = "faults = []\nsettle = '2s'\nrules.r = { fault = 'power_loss', on = 'a', at = '1s', lasts = '1s' }
+        server.a = { command = 'echo reads; sleep 99', mounts = { '/v'.volume = 'v', '/w'.volume = 'w' }, read_only = '/w' }
+        server.b = { command = 'echo reads; sleep 99', volumes_from = 'a:ro', mounts.'/w'.volume = 'w' }";
+    assert_eq!(starts(run(&project(&[("c.toml", cluster)]), LOGS)), 4);
+}
+
+#[test]
+fn a_volume_that_power_losses_spare_is_a_warning() {
+    let second_writer = READER.replace("read_only = '/v'", "");
+    let test = READER.replace("server.b", "test.b").replace("sleep 99", "sleep 3");
+    for other in [&second_writer, &test] {
+        with_power_loss("", other, SEEDS)
+            .exits(1)
+            .prints("DOUBTFUL")
+            .prints("untested-volume")
+            .prints("/v/f");
+    }
+}
+
 #[test]
 fn a_sync_of_a_shared_volume_leaves_the_disk_of_the_node_unsynced() {
     let cluster = "faults = []\nsettle = '1s'\nrules.r = { fault = 'blackout', at = '1s', lasts = '1s' }
@@ -47,7 +100,7 @@ fn a_replay_shows_the_shared_files_of_a_stopped_run() {
 fn sqlite_shares_its_log_through_a_mapping_under_faults_and_after_a_shared_boot() {
     let top =
         "faults = ['crashes', 'power_losses', 'pauses']\nboot_once = true\nfaults_for = '3s'\nsettle = '5s'
-        judges.intact.never = 'damaged|Error'\njudges.both.at_end = '2 writers'";
+        judges.intact.never = 'damaged|Error'\njudges.both.at_end = '2 writers'\nallow_warnings = 'untested-volume'";
     on_two_nodes(top, "server", "database", "run c.toml --seeds 0..3 --jobs 1 --no-shrink").exits(0);
 }
 
@@ -105,7 +158,9 @@ volumes: { data: }
         "read one two zero three /whole/hidden /whole/nested /whole/old /whole/sub /whole/nested/* /src/g*.",
     );
     ran.prints("paths /part / /whole/sub /data.").prints("wrote /part /whole/sub /out.");
-    ran.prints("253:0 /sub /part rw,").prints("/data ext4 ro,").notes("spare: a-0:/data/nested, data, src");
+    ran.prints("253:0 /sub /part rw,")
+        .prints("/data ext4 ro,")
+        .notes("shared volumes: a-0:/data/nested, data, src");
     assert!(scratch.0.join("src/gone").exists() && !scratch.0.join("src/out").exists());
 }
 
