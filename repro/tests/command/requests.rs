@@ -12,7 +12,7 @@ server.store = { command = "python3 -S store.py", files = ["store.py"] }
 "#;
 const SUITE: &str = r#"suite.tests = { command = "python3 -m unittest", files = ["shop.py", "test_shop.py"], env.FIX = "{fix}" }"#;
 const CLIENT: &str = r#"client.shop = { command = "python3 -S shop.py", files = ["shop.py"], env.FIX = "{fix}" }
-judges."one charge".never = "charged 2"
+judges."one charge" = { never = "charged 2", in = "shop" }
 "#;
 const CHARGED_TWICE: &str = "if the reply to `INCR` at shop.py:26 is lost, it is sent again, and \
     test_shop.Shop.test_charge fails: AssertionError: 2 != 1";
@@ -94,7 +94,7 @@ fn a_finding_is_replayed_kept_fixed_and_made_known() {
 
     let known = strings(&found["signatures"], "known_line").join("\n");
     scratch.put("c.toml", format!("{STORE}{SUITE}\n[known]\n{known}"));
-    command("explore c.toml -j 1 --test charge_total", 0).prints("no new failure");
+    command("explore c.toml -j 1 --test charge_total", 1).prints("DOUBTFUL").prints("no new failure");
 }
 
 #[test]
@@ -194,7 +194,8 @@ def run():
 with open('r.xml', 'w') as report: report.write('<testcase name="a">%s</testcase>' % ('' if run() else '<error/>'))"#;
     scratch.put("test_shop.py", runner);
     in_directory(&scratch, "explore c.toml -j 1 --rerun 0")
-        .exits(0)
+        .exits(1)
+        .prints("DOUBTFUL")
         .prints("TO REVIEW  if the reply to `INCR`");
 }
 
@@ -221,7 +222,8 @@ class Jobs(unittest.TestCase):
     def test_swallow(self): assert jobs.swallow()[0] == driver.retry('GET a')
     def test_report(self): assert jobs.report() == driver.retry('GET a')";
     scratch.put("check_test.py", tests);
-    let found = in_directory(&scratch, "explore c.toml -j 1 --rerun 0 --json").exits(0).json();
+    let found = in_directory(&scratch, "explore c.toml -j 1 --rerun 0 --json").exits(1).json();
+    assert_eq!(found["failures"], 0);
     let items = item_subjects(&found);
     assert!(items.contains(&"tests (swallowed error): swallow in jobs.py"), "{items:?}");
     assert!(items.contains(&"tests (replaced error): RuntimeError at report in jobs.py"), "{items:?}");

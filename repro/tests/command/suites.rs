@@ -99,8 +99,8 @@ fn a_hook_that_fails_with_the_injected_error_is_no_finding() {
     let file = "server.counter = { command = '/usr/bin/python3 counter.py', files = ['counter.py'], ready.port = 80 }
         suite.tests = { command = '/usr/bin/python3 runner.py', files = ['runner.py'], junit = 'report.xml', select = '{test}' }";
     scratch.put("c.toml", file);
-    let ran = in_directory(&scratch, "explore c.toml -j1").exits(0);
-    ran.prints("(unknown error): tests to counter");
+    let ran = in_directory(&scratch, "explore c.toml -j1").exits(1);
+    ran.prints("DOUBTFUL").prints("(unknown error): tests to counter");
 }
 
 const COUNTER_TESTS: &str = r#"

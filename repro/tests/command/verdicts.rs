@@ -151,7 +151,7 @@ fn an_item_is_replayed_and_covers_only_itself_unless_its_pattern_has_no_fault() 
     let scratch = plain("verdicts-split", UNITTEST);
     let first = "assert app.attempt('SET a') and app.attempt('SET b'), 'unsaved'";
     put_tests(&scratch, &[first]);
-    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(0).json();
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
     let item = &found["review"][0];
     assert_eq!(
         item["kind"],
@@ -166,7 +166,8 @@ fn an_item_is_replayed_and_covers_only_itself_unless_its_pattern_has_no_fault() 
     in_directory(&scratch, EXPLORE).prints("forgotten (1 run)").prints("4 items to review");
     let released = "\nold = '^tests (swallowed error): attempt in app.py$'";
     scratch.put("c.toml", read_text(scratch.file("c.toml")) + released);
-    assert!(!in_directory(&scratch, EXPLORE).exits(0).out.contains("TO REVIEW"));
+    // Every fault in these tests is to review, which stays a warning.
+    assert!(!in_directory(&scratch, EXPLORE).exits(1).prints("nothing-decided").out.contains("TO REVIEW"));
 }
 
 /// Explores one test of a client that keeps its connection, and returns the faults of its findings.
@@ -257,7 +258,10 @@ fn giving_up_after_several_faults_is_to_review() {
     put_tests(&scratch, &[body]);
     scratch.put("app.py", include_str!("verdicts/app.py").replace("None = 5", "None = 0.1"));
     scratch.put("c.toml", read_text(scratch.file("c.toml")) + "[client.idle]\ncommand = 'true'");
-    in_directory(&scratch, "run c.toml --seeds 0..60 -j1 --rerun 0").exits(0).prints("(outage)");
+    in_directory(&scratch, "run c.toml --seeds 0..60 -j1 --rerun 0")
+        .exits(1)
+        .prints("DOUBTFUL")
+        .prints("(outage)");
 }
 
 #[test]
@@ -424,7 +428,7 @@ fn a_kept_missing_timeout_fails_until_it_is_fixed_or_known() {
     let scratch = plain("verdicts-kept-timeout", UNITTEST);
     let waits = ["app.call('GET a', None)"];
     put_tests(&scratch, &waits);
-    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(0).json();
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
     std::fs::create_dir_all(scratch.file("seedfast-regressions/c")).unwrap();
     scratch.put("seedfast-regressions/c/a.regression", include_str!("verdicts/timeout-0.1.4.regression"));
     let result = |code| {

@@ -62,7 +62,8 @@ fn a_checkpoint_is_given_up_when_a_file_that_it_maps_is_truncated() {
     // This runner starts from a template, whose table shares a file with that of the checkpoints.
     scratch.put("c.toml", LOCKS.replace("-S locks.py {test}", "locks.py {test}"));
     let flags = "--set test=mapping -j 1 --rerun 0";
-    let with = explore(&scratch, "4000", flags).exits(0);
+    let with = explore(&scratch, "4000", flags).exits(1);
+    assert_eq!(with.json()["failures"], 0);
     with.notes("not taken (a mapped file");
     assert!(count(&with, "taken") > 1);
     assert_same_results(&with, &explore(&scratch, "0", flags));

@@ -153,7 +153,8 @@ def test_echo():
     assert replies == [b'hello']";
     scratch.put("test_echo.py", test);
     scratch.put("c.toml", "[suite.tests]\ncommand = 'pytest'\nfiles = ['.']");
-    let found = in_directory(&scratch, "explore c.toml -j1 --json").exits(0).json();
+    let found = in_directory(&scratch, "explore c.toml -j1 --json").exits(1).json();
+    assert_eq!(found["failures"], 0);
     assert_eq!(found["exploration"]["requests"]["outcomes"]["review"], 3, "{found}");
 }
 
@@ -205,7 +206,8 @@ fn a_client_with_which_a_test_calls_its_own_app_needs_no_timeout() {
         });";
     scratch.put("test.js", test);
     scratch.put("c.toml", "[suite.tests]\ncommand = 'mocha'\nfiles = ['.']");
-    let found = in_directory(&scratch, "explore c.toml -j1 --json").exits(0).json();
+    let found = in_directory(&scratch, "explore c.toml -j1 --json").exits(1).json();
+    assert_eq!(found["failures"], 0);
     assert_eq!(found["exploration"]["requests"]["verdicts"]["tolerated"], 1);
 }
 
