@@ -1,21 +1,23 @@
 //! The bundles that seeds gave still show the defects of `docs/simulating/found.md`, and the other libraries hold.
 
+use seedfast_testkit::pins::assert_replay_pinned;
 use std::process::Command;
 
-/// Runs a program, and requires its exit code and a report with each of the `expected` strings.
-fn check(program: &str, arguments: &[&str], code: i32, expected: &[&str]) {
+/// Runs a program, and requires its exit code and a report with each of the `expected` strings. Returns the report.
+fn check(program: &str, arguments: &[&str], code: i32, expected: &[&str]) -> String {
     let output =
         Command::new(program).args(arguments).current_dir(env!("CARGO_TARGET_TMPDIR")).output().unwrap();
     let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{report}");
     assert!(expected.iter().all(|part| report.contains(part)), "{expected:?} are not all in:\n{report}");
+    report
 }
 
-/// Replays the shrunk bundle of a defect. It has its own faults, so it does not depend on what seeds draw. Its
-/// `[verdict]` and `[events]` are removed, so no trace is compared.
+/// Replays the shrunk bundle of a defect. It has its own faults, so it does not depend on what seeds draw.
 fn assert_breaks(program: &str, defect: u32, expected: &[&str]) {
     let bundle = format!("{}/schedules/{defect}.repro", env!("CARGO_MANIFEST_DIR"));
-    check(program, &["replay", &bundle], 1, expected);
+    let report = check(program, &["replay", &bundle], 1, expected);
+    assert_replay_pinned(&format!("examples/libraries/{defect}"), &report);
 }
 
 fn assert_holds(program: &str, scenario: &str) {

@@ -2,18 +2,22 @@
 
 use example_openraft::scenarios::{careful, early_purge, stale_read};
 use seedfast_host::prelude::*;
+use seedfast_testkit::pins::{Pin, assert_pinned};
 
 #[test]
 fn every_minimal_schedule_breaks_its_invariant() {
     let scenarios =
         [stale_read(), early_purge()].map(|cluster| &*Box::leak(Box::new(cluster)) as &dyn Scenario);
-    for (text, invariant) in [
-        (include_str!("../schedules/14-stale-read.repro"), "linearizable"),
-        (include_str!("../schedules/15-early-purge.repro"), "crash loop"),
+    for (name, text) in [
+        ("14-stale-read", include_str!("../schedules/14-stale-read.repro")),
+        ("15-early-purge", include_str!("../schedules/15-early-purge.repro")),
     ] {
         let outcome = seedfast::judge_bundle(&scenarios, text).unwrap();
-        let broken = outcome.broken.expect("a change of timing has moved the defect: shrink a new bundle");
-        assert_eq!(broken.violation.invariant, invariant);
+        let pin = Pin {
+            invariant: outcome.broken.map(|broken| broken.violation.invariant.to_string()),
+            trace_hash: Some(format!("{:032x}", outcome.trace_hash)),
+        };
+        assert_pinned([(format!("examples/openraft/{name}").as_str(), &pin)]);
     }
 }
 

@@ -3,7 +3,8 @@
 use example_raft_rs::RaftDefect::{self, *};
 use example_raft_rs::{defects, simulation};
 use seedfast::prelude::*;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use seedfast_testkit::pins::assert_replay_pinned;
+use std::process::Command;
 
 #[seedfast::test(seeds = 30)]
 fn the_careful_application_holds() -> impl Scenario {
@@ -13,13 +14,12 @@ fn the_careful_application_holds() -> impl Scenario {
 /// Runs the shrunk bundle of a defect. It has its own faults, so it does not depend on what seeds draw.
 #[track_caller]
 fn assert_found(defect: RaftDefect, symptoms: &[&str]) {
-    let scenario: &dyn Scenario = Box::leak(Box::new(defects::exposing(defect)));
+    let scenario = defects::exposing(defect);
     let path = format!("{}/schedules/{}.repro", env!("CARGO_MANIFEST_DIR"), scenario.name());
-    let bundle = std::fs::read_to_string(path).expect("each defect has a bundle");
-    let replay = AssertUnwindSafe(|| seedfast::replay_bundle(&[scenario], &bundle));
-    let panic =
-        catch_unwind(replay).expect_err("a change of timing has moved the defect: shrink a new bundle");
-    let report = panic.downcast_ref::<String>().expect("a replay panics with its violation");
+    let replay =
+        Command::new(env!("CARGO_BIN_EXE_example-raft-rs")).args(["replay", &path]).output().unwrap();
+    let report = String::from_utf8(replay.stdout).unwrap();
+    assert_replay_pinned(&format!("examples/raft-rs/{}", scenario.name()), &report);
     assert!(symptoms.iter().any(|symptom| report.contains(symptom)), "it is another failure: {report}");
 }
 

@@ -1,14 +1,16 @@
 //! The seeds and the bundles of the README still give their results.
 
+use seedfast_testkit::pins::assert_replay_pinned;
 use std::process::Command;
 
-/// Runs a program, and requires its exit code and a report with the `expected` string.
-fn check(program: &str, arguments: &[&str], code: i32, expected: &str) {
+/// Runs a program, and requires its exit code and a report with the `expected` string. Returns the report.
+fn check(program: &str, arguments: &[&str], code: i32, expected: &str) -> String {
     let output =
         Command::new(program).args(arguments).current_dir(env!("CARGO_TARGET_TMPDIR")).output().unwrap();
     let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{report}");
     assert!(report.contains(expected), "{expected:?} is not in:\n{report}");
+    report
 }
 
 #[test]
@@ -30,7 +32,8 @@ fn async_raft_breaks() {
     ] {
         let bundle = format!("{}/schedules/{name}.repro", env!("CARGO_MANIFEST_DIR"));
         // Its loops have `select!`, so the second run also checks Tokio's seed.
-        check(env!("CARGO_BIN_EXE_async-raft"), &["replay", &bundle, "--check"], 1, expected);
+        let report = check(env!("CARGO_BIN_EXE_async-raft"), &["replay", &bundle, "--check"], 1, expected);
+        assert_replay_pinned(&format!("examples/tokio/{name}"), &report);
     }
 }
 
