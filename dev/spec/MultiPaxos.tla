@@ -25,7 +25,7 @@
 (*                                                                         *)
 (* The invariants carry the numbers of docs/internals/paxos.md.  I7 is in SingleSlot,*)
 (* C1 in Reconfiguration, I12 and above are about clients (I16 is in       *)
-(* ReadIndex).                                                             *)
+(* ReadIndex).  Liveness extends this module with fairness and I19.        *)
 (*                                                                         *)
 (* Papers: L. Lamport, "Paxos Made Simple" (2001), PMS below;              *)
 (*         T. Chandra, R. Griesemer, J. Redstone, "Paxos Made Live" (2007),*)
@@ -58,7 +58,9 @@ Mistakes == { "none",
     "learn_undecided",                 \* a Learn is answered with a vote
     "fill_hole_locally",               \* a follower takes a slot it lacks for a no-op
     "reuse_ballot_after_restart",      \* a restarted node goes on with its former ballot
-    "apply_out_of_order" }             \* a node applies what is decided above a hole
+    "apply_out_of_order",              \* a node applies what is decided above a hole
+    "same_value_not_accepted",         \* a node ignores a higher ballot's proposal of the value it voted for
+    "hole_left_open" }                 \* a new leader proposes no no-op in a hole
 
 ASSUME Bug \in Mistakes
 ASSUME \A P, Q \in Quorum : P \cap Q # {}
@@ -183,7 +185,8 @@ MayPropose(b, s, Q) ==
     IN  IF R # {} /\ Bug # "ignore_highest_vote"
         THEN { r.v : r \in { x \in R : \/ \A y \in R : y.b =< x.b
                                        \/ Bug = "ignore_ballot_of_votes" } }
-        ELSE IF Hole(b, s, Q) THEN {Noop} ELSE Fresh(b, s)
+        ELSE IF ~ Hole(b, s, Q) THEN Fresh(b, s)
+        ELSE IF Bug = "hole_left_open" THEN {} ELSE {Noop}
 
 \* PMS phase 2(a): a leader with a quorum's promises proposes at any open slot, several in flight.
 \* It may have learned a slot since its Prepare, even from a higher ballot (`Leader::begin').
@@ -206,6 +209,7 @@ Propose(n, b, s) ==
 RecvPropose(n, m) ==
     /\ m.b >= bal[n] \/ Bug = "no_ballot_check_on_accept"
     /\ votes[n][m.s] # [b |-> m.b, v |-> m.v]
+    /\ Bug = "same_value_not_accepted" => votes[n][m.s].v # m.v
     /\ bal'       = [bal EXCEPT ![n] = Max(@, m.b)]
     /\ lead'      = [lead EXCEPT ![n] = IF m.b > @ THEN 0 ELSE @]
     /\ votes'     = [votes EXCEPT ![n][m.s] = [b |-> m.b, v |-> m.v]]
