@@ -246,10 +246,14 @@ impl ClusterWatch {
         }
         // Servers may load each other, but then something has to judge them. A function can do that with its assertions.
         let is_load = |node: &ProgramWatch| node.is_client() || is_judged || !node.program.is_executable;
+        // So can an executable, whose failed assertion is a crash. A client that only waits shows that the user means that.
+        let has_client = self.nodes.iter().any(ProgramWatch::is_client);
         if has_listener {
             let has_load = nodes().any(|(node, kernel)| {
                 let network = kernel.network_use();
-                node.program.runs_once || (is_load(node) && network.last_at.is_some())
+                node.program.runs_once
+                    || (is_load(node) && network.last_at.is_some())
+                    || (has_client && network.has_contact)
             });
             evidence.of("clients").expect("no-requests", has_load, || {
                 Doubt::new("none sent anything to a server", "add a client or a test that uses the servers")
