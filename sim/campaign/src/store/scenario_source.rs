@@ -35,8 +35,6 @@ pub struct ScenarioSource {
     read: ScenarioInputs,
     /// The files that are short enough texts for a bundle.
     short_texts: BTreeSet<String>,
-    /// The hashes of those first texts that repeat a credential.
-    with_credentials: BTreeSet<String>,
     /// The files on whose contents every run depends.
     pub(super) needed: BTreeSet<String>,
     /// The files that are only copied to nodes.
@@ -61,7 +59,6 @@ impl ScenarioSource {
             saved: saved.cloned(),
             read,
             short_texts: BTreeSet::new(),
-            with_credentials: BTreeSet::new(),
             needed: BTreeSet::new(),
             copied: BTreeMap::new(),
         };
@@ -255,21 +252,20 @@ impl ScenarioSource {
             let beginning = self.fetch_beginning(&path, LONGEST_SETTINGS + 1).unwrap_or_default();
             self.private.add_unshared(&path, &beginning);
         }
-        let with_credentials = self.read.texts.values().filter(|text| secrets::has_credential(text));
-        self.with_credentials = with_credentials.map(|text| hash(text.as_bytes())).collect();
-        let stored = self.needed.iter().filter(|path| !self.is_withheld(path));
+        // A file that repeats a credential may have further ones, which other files repeat in turn.
+        loop {
+            let mut shared = self.read.texts.iter().filter(|(path, _)| !self.is_private(path));
+            let Some((path, text)) = shared.find(|(_, text)| secrets::has_credential(text)) else { break };
+            self.private.add_file(path, text.as_bytes());
+            self.private.add_unshared(path, text.as_bytes());
+        }
+        let stored = self.needed.iter().filter(|path| !self.is_private(path));
         stored.filter_map(|path| self.read.texts.get(path)).for_each(|text| secrets::disclose(text));
     }
 
     /// Whether no bundle or report may have the contents of a file.
     pub fn is_private(&self, path: &str) -> bool {
         self.read.sources.get(path).is_some_and(|hash| self.private.contains(path, hash))
-    }
-
-    /// Whether a file is private or repeats a credential, so that even its hash must not confirm a guess.
-    pub(super) fn is_withheld(&self, path: &str) -> bool {
-        self.is_private(path)
-            || self.read.sources.get(path).is_some_and(|hash| self.with_credentials.contains(hash))
     }
 
     /// Returns what a short file contained when it was read, unless that is lost.
@@ -311,7 +307,7 @@ impl ScenarioSource {
     /// all count as unread, so that a replay lacks only those that it reads.
     pub(super) fn inputs(&self, reads: Option<&BTreeSet<String>>) -> ScenarioInputs {
         let mut inputs = ScenarioInputs { texts: BTreeMap::new(), ..self.read.clone() };
-        for (_, hash) in inputs.sources.iter_mut().filter(|(path, _)| self.is_withheld(path)) {
+        for (_, hash) in inputs.sources.iter_mut().filter(|(path, _)| self.is_private(path)) {
             hash.truncate(SECRET_DIGITS);
         }
         let mut room = TEXT_BYTES;

@@ -110,9 +110,10 @@ pub fn conceal_variable(program: &str, name: &str, value: &str) {
     }
 }
 
-fn password_of_url(line: &str) -> Option<&str> {
-    Some(line.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1)
-        .filter(|password| !names::is_reference(password))
+fn passwords_of_urls(line: &str) -> impl Iterator<Item = &str> {
+    let urls = line.split("://").skip(1);
+    let passwords = urls.filter_map(|url| Some(url.rsplit_once('@')?.0.split_once(':')?.1));
+    passwords.filter(|password| !names::is_reference(password))
 }
 
 /// Adds the passwords in a line of settings, such as `user=a password=b`, JSON or a URL.
@@ -129,7 +130,7 @@ pub(crate) fn add_settings(line: &str, secrecy: Secrecy) {
             add_value(value, secrecy);
         }
     }
-    if let Some(password) = password_of_url(line) {
+    for password in passwords_of_urls(line) {
         add_value(password, Secrecy::Credential);
         add_value(&percent_decode_str(password).decode_utf8_lossy(), Secrecy::Credential);
     }
@@ -166,7 +167,7 @@ pub(crate) fn of_parameter<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
     let spaced = value.replace([';', ','], " ");
     let mut found: Vec<_> =
         marked::places(&spaced, true).map(|place| names::without_scheme(&value[place])).collect();
-    found.extend(password_of_url(value));
+    found.extend(passwords_of_urls(value));
     if is_secret_name(name) && (is_certain || is_likely) && !names::is_file_path(value) {
         found.push(value);
         found.extend(value.split(',').map(|element| element.trim_matches(['[', ']', '"', '\'', ' '])));
