@@ -78,7 +78,10 @@ impl BugCampaign {
         let mut run = self.command("run");
         run.args(["--jobs=1", "--rerun=0", "--watchdog=5m", "--no-shrink", "--out"]).arg(out.path());
         let output = shell::output(run.arg(format!("--seeds={seed}..{}", seed + 1)))?;
-        Ok((output.status.code() == Some(1)).then(|| String::from_utf8_lossy(&output.stdout).into_owned()))
+        let report = String::from_utf8_lossy(&output.stdout).into_owned();
+        // One seed alone is often doubtful, which has the same exit code.
+        let is_broken = report.lines().next_back().is_some_and(|verdict| verdict.starts_with("BROKEN"));
+        Ok(is_broken.then_some(report))
     }
 
     /// Adds one search of at most `budget` seconds to `effort`. Without a symptom, it ends at any failure.
