@@ -277,6 +277,11 @@ fn run_adapted<E: Extension>(
         return 2;
     }
     let result = panics::escaping(|| match parsed.command {
+        // It runs no scenario, and its history may need the address space of the large stack.
+        #[cfg(feature = "jepsen")]
+        AnyCommand::Common(command) if matches!(*command, CliCommand::Check(_)) => {
+            run_common::<E>(scenarios, *command, console)
+        }
         AnyCommand::Common(command) => with_large_stack(|| run_common::<E>(scenarios, *command, console)),
         AnyCommand::More(command) => command.run(console),
     });

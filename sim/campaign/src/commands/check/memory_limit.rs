@@ -14,14 +14,13 @@ fn used(field: &str) -> Option<usize> {
     number_in("/proc/self/status", field).map(|kibibytes| kibibytes << 10)
 }
 
-/// Returns the bytes that this process can still allocate.
+/// Returns the bytes that the heap of this process can reach.
 fn usable_memory() -> Option<usize> {
-    let limits = [
-        (machine_memory(), "RssAnon:"),
-        (number_in("/proc/self/limits", "Max address space"), "VmSize:"),
-        (number_in("/proc/self/limits", "Max data size"), "VmData:"),
-    ];
-    limits.into_iter().filter_map(|(limit, field)| Some(limit?.saturating_sub(used(field)?))).min()
+    // The allocator maps writable memory ahead of its use, so only the other mappings are lost.
+    let address_space = number_in("/proc/self/limits", "Max address space")
+        .and_then(|limit| Some((limit + used("VmData:")?).saturating_sub(used("VmSize:")?)));
+    let data = number_in("/proc/self/limits", "Max data size");
+    [machine_memory(), address_space, data].into_iter().flatten().min()
 }
 
 /// A source that fails once its history has taken too much memory.
@@ -29,20 +28,18 @@ pub(super) struct MemoryLimitedReader<R> {
     source: R,
     /// The resident bytes before the first read.
     start: usize,
-    /// Maximum growth of the resident bytes, if the platform reports its memory.
-    limit: Option<usize>,
 }
 
 impl<R> MemoryLimitedReader<R> {
     pub(super) fn new(source: R) -> Self {
-        let limit = usable_memory().map(|usable| usable / SHARE);
-        MemoryLimitedReader { source, start: used("RssAnon:").unwrap_or(0), limit }
+        MemoryLimitedReader { source, start: used("RssAnon:").unwrap_or(0) }
     }
 }
 
 impl<R: Read> Read for MemoryLimitedReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if let Some(limit) = self.limit
+        // Other threads may map memory after the first read, so the limit is not computed only once.
+        if let Some(limit) = usable_memory().map(|usable| usable.saturating_sub(self.start) / SHARE)
             && used("RssAnon:").is_some_and(|now| now.saturating_sub(self.start) > limit)
         {
             return Err(io::Error::other(format!(
