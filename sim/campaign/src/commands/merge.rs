@@ -59,12 +59,19 @@ pub(crate) fn merge(
     add_reports(&mut merged, console);
     let is_complete = merged.conclusion.missing.is_empty();
     let is_lacking = merged.conclusion.has_held() && !is_complete && !options.partial;
-    // Shards leave the warnings that they can have by chance to the sum of all.
     let has_shards = merged.parts.iter().any(|part| part.kept.span().shard != Shard::WHOLE);
-    if options.ci.strict || (has_shards && is_complete) {
-        merged.conclusion.strictness = Strictness::Strict;
-    }
-    if merged.conclusion.findings.total.seeds == 0 {
+    let has_seeds = merged.conclusion.findings.total.seeds > 0;
+    merged.conclusion.strictness = if options.ci.strict {
+        Strictness::Strict
+    } else if has_seeds && !merged.parts.iter().any(|part| part.kept.counts_warnings()) {
+        Strictness::Lenient
+    } else if has_shards && is_complete {
+        // Shards leave the warnings that they can have by chance to the sum of all.
+        Strictness::Strict
+    } else {
+        Strictness::Campaign
+    };
+    if !has_seeds {
         merged.conclusion.warn_of_no_seeds("allow the parts more time with --for");
     }
     merged.conclusion.is_lacking = is_lacking;

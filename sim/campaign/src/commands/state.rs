@@ -15,7 +15,8 @@ use crate::commands::run::RunSettings;
 use crate::engine::behaviours::ScenarioBehaviours;
 use crate::engine::campaign::{Campaign, CampaignState, Stuck, Sums};
 use crate::engine::refusal::Refusals;
-use crate::engine::regressions::TriedRegression;
+use crate::engine::regressions::{RegressionResult, TriedRegression};
+use crate::engine::tally::Tally;
 use crate::explore::census::Census;
 use crate::store::inputs::{self, FileHashes, ScenarioInputs};
 use seedfast_sim::{Scenario, costs_of, sizes_of};
@@ -49,6 +50,7 @@ const FORMAT_WITH_COSTS: &str = "seedfast campaign, format 7";
 /// The format whose failures have bundles of format 8.
 const FORMAT_WITH_UPGRADES: &str = "seedfast campaign, format 8";
 /// The format whose failures have their plans as bundles write them, and may have `lacks_new_process`.
+/// Its warnings count without `strict`.
 const NEWEST_FORMAT: &str = "seedfast campaign, format 9";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -156,7 +158,12 @@ impl SavedCampaign {
         let mut evidence = self.sums.tallies.iter().map(|tally| &tally.evidence);
         let has_costs =
             evidence.any(|evidence| costs_of(evidence).is_some() || !sizes_of(evidence).is_empty());
-        let format = if !self.sums.signatures.is_empty() {
+        let has_warnings =
+            self.regressions.iter().any(|tried| matches!(tried.result, RegressionResult::Stale { .. }))
+                || self.sums.tallies.iter().any(|Tally { evidence, .. }| {
+                    evidence.warnings().next().is_some() || !evidence.accepted().is_empty()
+                });
+        let format = if !self.sums.signatures.is_empty() || has_warnings {
             NEWEST_FORMAT
         } else if has_costs {
             FORMAT_WITH_COSTS
@@ -174,6 +181,11 @@ impl SavedCampaign {
             FORMAT
         };
         format.clone_into(&mut self.format);
+    }
+
+    /// Whether its warnings count without `strict`. A release that wrote an older format held in spite of them.
+    pub(crate) fn counts_warnings(&self) -> bool {
+        self.format == NEWEST_FORMAT
     }
 
     /// Names the files of common scenarios that `other` had in another version.

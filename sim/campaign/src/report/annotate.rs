@@ -88,7 +88,7 @@ pub(crate) fn lines(conclusion: &Conclusion, missing: &[String]) -> String {
         let title = format!("{}: the pass is doubtful", warning.scenario);
         text += &command(level, &inert::text(&title), &inert::text(&warning.sentence()));
     }
-    for item in super::review::items(conclusion).iter().filter(|item| item.known.is_none()).take(MOST) {
+    for item in super::review::items(conclusion).iter().filter(|item| item.counts).take(MOST) {
         let title = format!("{}: an item to review", item.scenario);
         text += &command("error", &inert::text(&title), &inert::text(item.headline()));
     }

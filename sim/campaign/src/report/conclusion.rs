@@ -157,7 +157,7 @@ impl Conclusion {
 
     fn is_doubtful(&self) -> bool {
         self.warnings().iter().any(|warning| warning.counts)
-            || report::review::items(self).iter().any(|item| item.known.is_none())
+            || report::review::items(self).iter().any(|item| item.counts)
     }
 
     /// Whether every seed was run, and no failure is new.

@@ -107,7 +107,7 @@ fn suite(conclusion: &Conclusion, name: &str, tally: &Tally) -> Suite {
     }
     for item in report::review::items(conclusion).iter().filter(|item| item.scenario == name) {
         let text = item.text(Paint(false));
-        let outcome = match item.known.is_none() {
+        let outcome = match item.counts {
             true => JunitOutcome::Failed(item.headline().to_owned(), "review".to_owned(), text),
             false => JunitOutcome::Skipped(text.trim().to_owned()),
         };

@@ -2,6 +2,7 @@
 
 use super::conclusion::Conclusion;
 use super::kinds::known_line;
+use super::warning_class::{Strictness, WarningClass};
 use crate::base::text::{Paint, clipped, count};
 use crate::run::known::{KnownTally, review_items};
 use seedfast_sim::NO_TIMEOUT;
@@ -19,8 +20,10 @@ pub(crate) struct ReviewItem<'a> {
     pub(crate) scenario: &'a str,
     /// Its subject is the kind of the item.
     pub(crate) raised: EvidenceWarning<'a>,
-    /// Why it is known, if it is. Otherwise it makes the result doubtful.
+    /// Why it is known, if it is.
     pub(crate) known: Option<&'a str>,
+    /// Whether it makes the result doubtful.
+    pub(crate) counts: bool,
     /// The command that replays its first run.
     pub(crate) replay: Option<String>,
 }
@@ -30,12 +33,12 @@ impl<'a> ReviewItem<'a> {
         scenario: &'a str,
         evidence: &'a Evidence,
         known: &'a KnownTally,
+        strictness: Strictness,
     ) -> impl Iterator<Item = Self> {
-        review_items(evidence).map(move |(kind, raised)| ReviewItem {
-            scenario,
-            raised,
-            known: known.reason(&kind),
-            replay: None,
+        review_items(evidence).map(move |(kind, raised)| {
+            let known = known.reason(&kind);
+            let counts = known.is_none() && WarningClass::Observed.counts(evidence, strictness);
+            ReviewItem { scenario, raised, known, counts, replay: None }
         })
     }
 
@@ -69,7 +72,7 @@ impl<'a> ReviewItem<'a> {
         let EvidenceWarning { subject, doubt, seed, weight, .. } = self.raised;
         json!({
             "scenario": self.scenario, "kind": subject, "what": self.headline(), "advice": doubt.remedy, "seed": seed,
-            "known": self.known, "known_line": known_line(self.scenario, subject), "strict": self.known.is_none(),
+            "known": self.known, "known_line": known_line(self.scenario, subject), "strict": self.counts,
             "details": doubt.what.lines().skip(1).collect::<Vec<_>>(), "runs": weight, "replay": self.replay,
         })
     }
@@ -78,8 +81,11 @@ impl<'a> ReviewItem<'a> {
 /// Returns the items of all scenarios, the known ones last.
 pub(crate) fn items(conclusion: &Conclusion) -> Vec<ReviewItem<'_>> {
     let scenarios = conclusion.findings.scenarios.iter();
-    let mut items: Vec<_> =
-        scenarios.flat_map(|(name, tally)| ReviewItem::all_of(name, &tally.evidence, &tally.known)).collect();
+    let mut items: Vec<_> = scenarios
+        .flat_map(|(name, tally)| {
+            ReviewItem::all_of(name, &tally.evidence, &tally.known, conclusion.strictness)
+        })
+        .collect();
     for item in items.iter_mut().filter(|item| item.known.is_none()) {
         item.replay = Some(conclusion.hint().command(item.scenario, item.raised.seed));
     }

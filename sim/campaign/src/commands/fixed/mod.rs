@@ -308,7 +308,8 @@ impl FixCheck<'_> {
         let examined = evidence.examined();
         let warnings = ScenarioWarning::all_of(self.scenario.name(), &examined, Strictness::Strict);
         let known = KnownTally::of(self.scenario);
-        let items: Vec<_> = ReviewItem::all_of(self.scenario.name(), &examined, &known).collect();
+        let items: Vec<_> =
+            ReviewItem::all_of(self.scenario.name(), &examined, &known, Strictness::Strict).collect();
         let (verdict, reason) = match evidence.verdict() {
             (FixVerdict::Fixed, _) if items.iter().any(|item| item.known.is_none()) => (
                 FixVerdict::Undecided,

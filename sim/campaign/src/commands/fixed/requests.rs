@@ -115,7 +115,8 @@ impl FixCheck<'_> {
             })?;
         let evidence = self.run_schedules(&*again, kind, console)?;
         let known = KnownTally::of(scenario);
-        let mut items: Vec<_> = ReviewItem::all_of(scenario.name(), &evidence.nearest, &known).collect();
+        let mut items: Vec<_> =
+            ReviewItem::all_of(scenario.name(), &evidence.nearest, &known, Strictness::Strict).collect();
         let identity = bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
         let mut warnings = ScenarioWarning::all_of(scenario.name(), &evidence.examined, Strictness::Strict);
         // Only the affected tests have run, so other judges than the one that failed may have had nothing to examine.
