@@ -62,7 +62,7 @@ fn a_long_outage_shrinks_to_the_patience_of_its_victim() {
         server.app.command = ["perl", "-e", """$| = 1; $db = pack 'S n a4 x8', 2, 7, scalar gethostbyname 'db'; while (sleep 1) {
             socket C, 2, 1, 0; connect C, $db or ++$failed < 4 or print "gave up$/" }"""]"#;
     let line = "run c.toml --seeds 6..7 --rerun 0 --jobs 1 --no-shrink --out o";
-    scratch.put("c.toml", format!("longest_outage = '2s'\n{file}"));
+    scratch.put("c.toml", format!("longest_outage = '2s'\nallow_warnings = 'patient: no-output'\n{file}"));
     check(&scratch, line, 0, &[]);
     scratch.put("c.toml", file);
     check(&scratch, line, 1, &["(a long outage)", "set `longest_outage`"]);

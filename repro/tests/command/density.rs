@@ -62,7 +62,9 @@ fn an_outage_is_shorter_if_the_wait_is_costly_or_no_program_notices_it() {
     // Work that soon ends raises the estimate, and keeps this test cheap.
     let busy = seconds(seed, "getppid for 1..($n++ < 3) * 3000", app);
     assert!((120.0..220.0).contains(&busy), "{busy}");
-    assert!(seconds(seed, "", "after_heal.check.command = 'true'\nclient.c.command = 'true'") < 30.0);
+    let idle =
+        "allow_warnings = 'short-clients'\nafter_heal.check.command = 'true'\nclient.c.command = 'true'";
+    assert!(seconds(seed, "", idle) < 30.0);
 }
 
 #[test]

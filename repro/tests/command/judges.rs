@@ -45,7 +45,7 @@ fn the_directory_for_assertions_can_be_removed_but_not_moved_silently() {
     one_seed(&scratch, format!("{client}\nenv.ANTITHESIS_OUTPUT_DIR = ''")).exits(0).prints("is unset");
     scratch.put("c.toml", format!("{client}\nenv.ANTITHESIS_OUTPUT_DIR = '/tmp'"));
     in_directory(&scratch, "run c.toml --seeds 0..1 --jobs 1 --json")
-        .exits(0)
+        .exits(1)
         .prints("redirected-assertions");
 }
 

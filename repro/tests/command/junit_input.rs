@@ -46,7 +46,8 @@ fn a_test_that_did_not_run_has_neither_passed_nor_failed() {
         "<testsuite>{PASSED}<testcase name='a' status='notrun'/>\
          <testcase name='b'><skipped type='todo'/><failure message='unfinished'/></testcase></testsuite>"
     ));
-    let ran = in_directory(&scratch, "run c.toml -j1 --seeds 0..1 --verbose").exits(0);
+    let ran = in_directory(&scratch, "run c.toml -j1 --seeds 0..1 --verbose").exits(1);
+    ran.prints("DOUBTFUL").prints("1 warning: suite tests: no test sends a request");
     assert!(ran.out.contains("1 passed test") && !ran.out.contains("unfinished"), "{}", ran.out);
 }
 

@@ -155,5 +155,5 @@ fn known_kinds_hide_neither_new_ones_nor_a_mismatch() {
     assert_eq!(found["signatures"].as_array().map(Vec::len), Some(101));
     run("1000..1001").exits(3);
     let explored = seedfast_over(&[&ManyKinds], &["explore", "many", "-k", "0", "--out", scratch.path()]);
-    explored.exits(0).prints("no new failure (1 known)");
+    explored.exits(1).prints("DOUBTFUL  1 schedule, no new failure (1 known); 1 warning: known failures");
 }

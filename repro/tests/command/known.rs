@@ -179,12 +179,13 @@ fn a_kept_failure_is_tried_first_against_the_current_code() {
     run(&format!("replay {}", text(&merged["regressions"][0]["bundle"]))).exits(1);
 
     let one = "run c.toml --seeds 0..1";
-    scratch.put("c.toml", format!("known.later = 'created once'\n{cluster}"));
+    scratch
+        .put("c.toml", format!("known.later = 'created once'\nallow_warnings = 'mostly-known'\n{cluster}"));
     run(one).exits(0).prints("regressions  1 known");
     scratch.put("store.sh", store.replace(">id;", ">id; sync;"));
     run(one).exits(0).prints("regressions  1 held");
     scratch.put("c.toml", cluster.replace("server.store", "server.db"));
-    run(one).exits(0).prints("stale-regression");
+    run(one).exits(1).prints("stale-regression");
     for (damaged, sentence) in [
         (contents.split("[failure]").next().unwrap(), "not a valid regression"),
         ("<<<<<<< HEAD", "line 1"),
@@ -431,7 +432,7 @@ fn a_shared_regression_that_does_not_fit_is_stale_only_for_its_owner() {
         ["toy-double-vote", "a_test"].map(|name| scratch.file(&format!("seedfast-regressions/{name}")));
     let file = std::fs::read_dir(&own).unwrap().next().unwrap().unwrap().path();
     std::fs::write(&file, read_text(&file).replace("nodes = []", "nodes = ['gone']")).unwrap();
-    run("run toy-double-vote --seeds 0..1").exits(0).prints("1 stale");
+    run("run toy-double-vote --seeds 0..1").exits(1).prints("1 stale");
     std::fs::rename(own, shared).unwrap();
     run("run toy-double-vote --seeds 0..1").exits(0).prints("1 skipped");
 }

@@ -31,6 +31,7 @@ fn a_parameter_stays_with_its_bundles_campaigns_and_commands() {
         "parameters = { word = 'good', faults = ['pauses'], strict = false }
         faults = ['{faults}']
         strict = '{strict}'
+        allow_warnings = 'idle-faults'
         test.it = { templates = 't', command = '[ $(cat t)${word} = good ]' }",
     );
     let run = |line: &str| in_directory(&scratch, line);
