@@ -46,11 +46,7 @@ impl WarningClass {
             // About programs and their tests.
             "exception" | "failed-exit" | "hidden-failure" | "missing-command" | "buffered" => Self::Observed,
             "no-tests" | "left-out" | "second-runner" | "no-controls" => Self::Observed,
-            "stray-output"
-            | "no-final-write"
-            | "untested-volume"
-            | "redirected-assertions"
-            | "untested-volume" => Self::Observed,
+            "stray-output" | "no-final-write" | "redirected-assertions" | "untested-volume" => Self::Observed,
             // About judges and protocols.
             "near-match" | "long-key" | "not-a-number" | "unread-line" | "incomplete-history" => {
                 Self::Observed
