@@ -100,3 +100,60 @@ class App(unittest.TestCase):
     let found = in_directory(&scratch, &format!("{EXPLORE} --json")).json();
     assert_eq!(found["regressions"][0]["result"], "known");
 }
+
+#[test]
+fn a_finding_in_a_whole_suite_is_not_fixed_without_its_test() {
+    let scratch = project("lasting-whole");
+    scratch.put("c.toml", CLUSTER.replace("-m unittest'", "-S test_app.py', junit = 'r.xml'"));
+    let put_case = |case: &str| {
+        let runner = format!(
+            "import app
+def count():
+    for _ in range(2):
+        try: return app.call('INCR a')
+        except OSError: pass
+b = '<testcase name=\"b\">%s</testcase>'
+counted = count()
+cases = '<testcase name=\"a\"/><testcase name=\"wrong\"><failure/></testcase>' + {case}
+with open('r.xml', 'w') as report: report.write(f'<testsuite>{{cases}}</testsuite>')"
+        );
+        scratch.put("test_app.py", runner);
+    };
+    put_case("b % ('' if counted == 1 else '<failure/>')");
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+    assert!(strings(&found["signatures"], "kind")[0].contains("INCR at"), "{found}");
+    let bundle = strings(&found["signatures"], "bundle")[0];
+    in_directory(&scratch, &format!("keep {bundle}")).exits(0);
+    for (case, code, verdict, regression) in [
+        ("b % '<failure/>'", 1, "b now fails without faults", "stale"),
+        ("b % '<skipped/>'", 2, "is skipped or deleted now", "stale"),
+        ("''", 2, "is skipped or deleted now", "stale"),
+        ("b % ''", 0, "no fault at any request", "held"),
+    ] {
+        put_case(case);
+        in_directory(&scratch, &format!("fixed {bundle} -j1")).exits(code).prints(verdict);
+        let found = in_directory(&scratch, &format!("{EXPLORE} --json")).json();
+        assert_eq!(found["regressions"][0]["result"], regression, "{case}");
+    }
+}
+
+#[test]
+fn a_finding_is_not_fixed_by_silencing_the_server_that_its_judge_reads() {
+    let scratch = project("lasting-silenced");
+    let other = "server.other.command = 'echo up; sleep 9999'\njudges.once.never = 'count 2'";
+    scratch.put("c.toml", format!("{CLUSTER}{other}"));
+    let test = "import app, unittest
+class App(unittest.TestCase):
+    def test_count(self):
+        app.call('DEL a')
+        try: app.call('INCR a')
+        except ConnectionResetError: app.call('INCR a')";
+    scratch.put("test_app.py", test);
+    let store = include_str!("requests/store.py");
+    let log = "print('count', counters.get(key), flush=True); connection.sendall";
+    scratch.put("store.py", store.replace("connection.sendall", log));
+    let found = in_directory(&scratch, &format!("{EXPLORE} --json")).exits(1).json();
+    let bundle = strings(&found["signatures"], "bundle")[0];
+    scratch.put("store.py", store);
+    in_directory(&scratch, &format!("fixed {bundle} -j1")).exits(2).prints("once, in store");
+}

@@ -4,7 +4,7 @@
 //! that the tests send now.
 
 use super::RequestSpace;
-use super::blame::{has_shape, symptom};
+use super::blame::{has_failed_in, has_shape, symptom};
 use super::survey;
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{
@@ -13,7 +13,7 @@ use seedfast_campaign::{
 };
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{
-    NoTrace, PlanKey, RequestDeviation, RequestFault, Scenario, SuiteTest, TestEnding, World,
+    NoTrace, Plan, PlanKey, RequestDeviation, RequestFault, Scenario, SuiteTest, TestEnding, World,
 };
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -97,6 +97,23 @@ impl RepeatedExploration for FindingSchedules {
 
     fn missing(&self) -> &[String] {
         &self.missing
+    }
+
+    fn lacks_own_test(&self, stored: &Plan) -> bool {
+        let Some(former) = &self.space.former else { return false };
+        self.space.baselines.iter().any(|baseline| {
+            let Some(whole) = baseline.test.as_ref().filter(|test| test.name.is_empty()) else {
+                return false;
+            };
+            let reported = &baseline.reported_tests;
+            if let Some((_, ending)) = reported.iter().find(|(test, _)| has_failed_in(&former.label, test)) {
+                return *ending != TestEnding::Passed;
+            }
+            // The test was deleted or renamed, or the label names none, as after an exit of the runner.
+            let former_count = stored.get(&PlanKey::ReportedTests(whole.suite.clone())).unwrap_or(0);
+            let has_skipped = reported.iter().any(|(_, ending)| *ending == TestEnding::Skipped);
+            (reported.len() as u64) < former_count || (has_skipped && self.alike == 0)
+        })
     }
 
     fn schedules(&self) -> u64 {

@@ -19,6 +19,8 @@ use std::collections::BTreeSet;
 const MAX_PIPELINED: usize = 4;
 /// What precedes the number of a shape in a label.
 const VARIANT: &str = " no. ";
+/// What a symptom has in place of an error.
+const PASSED: &str = "passed";
 
 /// Whether a label is that of requests with this name.
 pub(super) fn has_shape(label: &RequestLabel, name: &str) -> bool {
@@ -29,8 +31,16 @@ pub(super) fn has_shape(label: &RequestLabel, name: &str) -> bool {
 /// Returns digests of a test and of the class of its error. Unlike a line, they survive an edit.
 pub(super) fn symptom(test: &TestExecution) -> String {
     let ending =
-        if test.ending == TestEnding::Passed { "passed".to_owned() } else { short_id(&test.exception.class) };
+        if test.ending == TestEnding::Passed { PASSED.to_owned() } else { short_id(&test.exception.class) };
     format!("{} {ending}", short_id(&test.test.key()))
+}
+
+/// Whether the [`symptom`] of a label is a failure of this test.
+pub(super) fn has_failed_in(label: &RequestLabel, test: &SuiteTest) -> bool {
+    label
+        .digest()
+        .split_once(' ')
+        .is_some_and(|(own, ending)| own == short_id(&test.key()) && ending != PASSED)
 }
 
 /// Makes the violation of a run that of its first remaining failure.

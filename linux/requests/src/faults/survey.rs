@@ -39,8 +39,8 @@ pub(super) struct BaselineRun {
     pub(super) plan: Plan,
     /// The requests that get faults.
     pub(super) requests: Vec<SeenRequest>,
-    /// The number of tests that its runner has reported.
-    pub(super) reported_tests: usize,
+    /// The tests that its runner has reported.
+    pub(super) reported_tests: Vec<(SuiteTest, TestEnding)>,
     /// The servers that exit even without faults.
     pub(super) exits: Vec<u8>,
     /// What it leaves for its repeat, if it has one and that is known.
@@ -142,7 +142,7 @@ pub(super) fn baseline(
         remains: plan.get(&PlanKey::TestRepeats).and_then(|_| BaselineRemains::of(&outcome.activity)),
         start_cost: own.map(|one| one.earlier_calls).min().unwrap_or(0),
         plan,
-        reported_tests: outcome.activity.tests.len(),
+        reported_tests: outcome.activity.tests.iter().map(|one| (one.test.clone(), one.ending)).collect(),
         exits: outcome.activity.exits.clone(),
         requests,
         events: outcome.events,
@@ -256,7 +256,7 @@ pub(super) fn add_coverage(baselines: &[BaselineRun], evidence: &mut Evidence) {
     let suites: BTreeSet<_> = baselines.iter().flat_map(|run| &run.test).map(|test| &test.suite).collect();
     for suite in suites {
         let runs = baselines.iter().filter(|run| run.test.as_ref().is_some_and(|test| test.suite == *suite));
-        let size = |run: &BaselineRun| run.reported_tests.max(1);
+        let size = |run: &BaselineRun| run.reported_tests.len().max(1);
         let all: usize = runs.clone().map(size).sum();
         let left_out: usize =
             runs.clone().map(|run| if run.has_passed { run.failures.len() } else { size(run) }).sum();

@@ -161,7 +161,7 @@ impl RunSymptoms {
         let has_rule = |rule| outcome.failures.iter().any(|failure| failure.identity.rule == rule);
         RunSymptoms {
             injected: activity.injected,
-            lacks_tests: activity.tests.len() < baseline.reported_tests,
+            lacks_tests: activity.tests.len() < baseline.reported_tests.len(),
             breaks_cluster: !outcome.failures.iter().all(is_of_test),
             has_exit: has_rule(SERVER_EXIT)
                 && activity.exits.iter().any(|node| !baseline.exits.contains(node)),

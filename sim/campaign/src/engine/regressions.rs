@@ -303,7 +303,8 @@ impl Campaign {
             self.jobs,
             self.watchdog,
         )?;
-        let Some(again) = again.filter(|again| again.nearest() > 0) else {
+        let Some(again) = again.filter(|again| again.nearest() > 0 && !again.lacks_own_test(&stored.plan))
+        else {
             let why =
                 "its test no longer exists, does not pass without faults, or sends no request".to_owned();
             return Ok(RegressionResult::Stale { why });

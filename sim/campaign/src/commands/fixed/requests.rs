@@ -19,7 +19,7 @@ use crate::run::trial::Trial;
 use crate::store::bundle::Bundle;
 use crate::store::other_failures::{OtherFailures, SavedFailure, save_failure, write_bundle};
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{BTreeSet, NO_RECOVERY, RequestDeviation, SuiteTest};
+use seedfast_sim::{BTreeSet, NO_RECOVERY, Plan, PlanKey, RequestDeviation, SuiteTest};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -50,14 +50,21 @@ impl RequestEvidence {
         self.tally.verdicts.values().sum()
     }
 
-    fn verdict(&self, again: &dyn RepeatedExploration, needs_repeats: bool) -> (FixVerdict, String) {
+    fn verdict(
+        &self,
+        again: &dyn RepeatedExploration,
+        stored: &Plan,
+        needs_repeats: bool,
+    ) -> (FixVerdict, String) {
         let census = again.census();
+        // A suite that runs as a whole may have had failing tests beside the finding.
+        let has_failed_before = |test: &str| {
+            stored.workload.keys().any(|key| matches!(key, PlanKey::LeftOut(failed) if failed.name == test))
+        };
         let all = count(again.schedules(), "schedule");
         if self.same.is_some() {
             (FixVerdict::NotFixed, "a fault at that request still causes the failure".to_owned())
-        } else if let Some((test, why)) =
-            census.left_out.first_key_value().filter(|_| census.tests_passed < census.tests)
-        {
+        } else if let Some((test, why)) = census.left_out.iter().find(|(test, _)| !has_failed_before(test)) {
             (FixVerdict::Broken, format!("{test} now fails without faults: {why}"))
         } else if self.has_moved {
             (
@@ -66,8 +73,14 @@ impl RequestEvidence {
             )
         } else if let Some(test) = again.missing().first() {
             (FixVerdict::Undecided, format!("the test {test} no longer exists; explore the suite again"))
-        } else if census.tests_with_requests < census.tests || again.schedules() == 0 {
-            (FixVerdict::Undecided, "an affected test is skipped now, or sends no request".to_owned())
+        } else if census.tests_with_requests < census.tests
+            || again.lacks_own_test(stored)
+            || again.schedules() == 0
+        {
+            (
+                FixVerdict::Undecided,
+                "an affected test is skipped or deleted now, or sends no request".to_owned(),
+            )
         } else if needs_repeats && !again.checks_recovery() {
             (
                 FixVerdict::Undecided,
@@ -122,10 +135,11 @@ impl FixCheck<'_> {
         // Only the affected tests have run, so other judges than the one that failed may have had nothing to examine.
         warnings.retain(|ScenarioWarning { warning, .. }| {
             warning.subject == kind.invariant
+                || warning.subject.starts_with(&format!("{}, in ", kind.invariant))
                 || WarningClass::of(warning.subject, warning.kind) == WarningClass::Observed
         });
         let needs_repeats = identity.is_some_and(|identity| identity.rule == NO_RECOVERY);
-        let (verdict, reason) = match evidence.verdict(&*again, needs_repeats) {
+        let (verdict, reason) = match evidence.verdict(&*again, &bundle.plan, needs_repeats) {
             (FixVerdict::Fixed, _) if !warnings.is_empty() => (FixVerdict::Undecided, doubt_of(&warnings)),
             other => other,
         };

@@ -134,6 +134,10 @@ pub trait RepeatedExploration {
     /// Returns the names of the tests that no longer exist.
     fn missing(&self) -> &[String];
 
+    /// Whether the test that failed in the plan `stored` no longer passes. The census cannot show that for a suite that
+    /// runs as a whole, which passes while any of its tests does.
+    fn lacks_own_test(&self, stored: &Plan) -> bool;
+
     /// Returns the number of all schedules.
     fn schedules(&self) -> u64;
 
