@@ -147,6 +147,8 @@ pub struct TestExecution {
     pub origin: ErrorOrigin,
     /// Whether a runner that is known only by its reports has exited with an error, and not by a signal, without writing any.
     pub lacks_report: bool,
+    /// The signal that has killed the runner, if any.
+    pub signal: Option<i32>,
     /// The errors with their causes, and the end of what the test printed or logged. It quotes no source code, if the
     /// runner can omit that.
     pub output: String,

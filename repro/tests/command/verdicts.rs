@@ -445,6 +445,25 @@ fn a_kept_missing_timeout_fails_until_it_is_fixed_or_known() {
 }
 
 #[test]
+fn an_exit_is_known_by_its_request_or_as_any_exit_and_neither_covers_a_signal() {
+    let scratch = plain("verdicts-kept-exit", UNITTEST);
+    let tests = "import app, unittest\nclass A(unittest.TestCase):\n    def test_0(self): app.die()\n";
+    scratch.put("test_app.py", tests);
+    std::fs::create_dir_all(scratch.file("seedfast-regressions/c")).unwrap();
+    scratch.put("seedfast-regressions/c/a.regression", include_str!("verdicts/exit-0.1.7.regression"));
+    let cluster = read_text(scratch.file("c.toml"));
+    for kind in ["SET at attempt in app.py, on key die", "the runner exits"] {
+        scratch.put("c.toml", format!("{cluster}[known]\nours = '^tests (fault at a request): {kind}$'"));
+        let found = in_directory(&scratch, &format!("{EXPLORE} --json")).json();
+        assert_eq!(found["regressions"][0]["result"], "known", "{kind}");
+        assert_eq!(strings(&found["signatures"], "known"), ["ours"], "{kind}");
+    }
+    scratch
+        .put("app.py", read_text(scratch.file("app.py")).replace("os._exit(0)", "os.kill(os.getpid(), 15)"));
+    in_directory(&scratch, EXPLORE).exits(1).prints("the runner is killed by SIGTERM");
+}
+
+#[test]
 fn the_kind_of_a_failure_has_no_frame_of_a_java_library() {
     let scratch = Scratch::new("verdicts-java-frames");
     let stack = "java.lang.AssertionError: twice\n\tat org.junit.Assert.fail(Assert.java:89)\n\tat Shop.pay(Shop.java:4)\n";

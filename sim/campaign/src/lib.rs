@@ -77,7 +77,8 @@ pub use run::execute::{execute, run};
 pub use run::extra_runs::extra_run;
 pub use run::failure_kind::{FailureKind, is_panic_kind, is_same_kind, panic_kind};
 pub use run::known::{
-    AMQP, ITEM_MARK, KnownTally, MONGODB, TO_REVIEW, former_stream_key, review_items, short_id, was_unnamed,
+    AMQP, ITEM_MARK, KnownTally, MONGODB, TO_REVIEW, former_stream_key, known_exit, review_items, short_id,
+    was_unnamed,
 };
 pub use run::monitor::{ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition};
 pub use run::pool::{PooledRun, RunPool, run_one};

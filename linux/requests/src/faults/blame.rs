@@ -7,7 +7,8 @@ use super::{story, traffic};
 use crate::wire::shape::DataAccess;
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{
-    FINDING, FailureKind, RequestGroup, RequestTally, Trial, former_stream_key, mask, short_id, was_unnamed,
+    FINDING, FailureKind, RequestGroup, RequestTally, Trial, former_stream_key, known_exit, mask, short_id,
+    was_unnamed,
 };
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::{
@@ -173,7 +174,12 @@ impl RunComparison<'_> {
             label.set_lasting("", "");
         }
         label.add_script(&request.script_name);
-        RequestDeviation { label, ..space.deviation(self.schedule) }
+        let mut deviation = RequestDeviation { label, ..space.deviation(self.schedule) };
+        if space.former.is_none() {
+            deviation.label.groups_exits =
+                known_exit(space.scenario, &self.run.test.test.suite, &deviation).is_none();
+        }
+        deviation
     }
 
     /// Returns a later write whose lost reply explains the failure. A reset loses the replies to all requests in flight,

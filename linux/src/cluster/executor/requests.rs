@@ -11,6 +11,7 @@ use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{
     Conversation, FAULT_AT_REQUEST, FailureIdentity, FailureRecord, NO_RECOVERY, NO_TIMEOUT, Plan, PlanKey,
     RequestDeviation, RequestFault, RunActivity, SERVER_EXIT, Scenario, TestEnding, TestExecution,
+    signal_name,
 };
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -143,7 +144,11 @@ impl Cluster {
             failure.identity = deviation.identity(&test.test.suite, FAULT_AT_REQUEST, &names);
             // A crash that has a line, such as a panic of Go, is the failure of one test.
             if deviation.label.groups_exits && test.ending == TestEnding::Crashed && test.line.is_empty() {
-                failure.identity.program = "the runner exits".to_owned();
+                failure.identity.program = match test.signal {
+                    // A line that accepts intended exits must not cover a segmentation fault.
+                    Some(signal) => format!("the runner is killed by {}", signal_name(signal)),
+                    None => "the runner exits".to_owned(),
+                };
                 failure.identity.frames.clear();
             }
         }

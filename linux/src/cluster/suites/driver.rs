@@ -467,6 +467,7 @@ impl SuiteDriver {
             lacks_report: self.spec.junit.is_some()
                 && state.test.reports.is_empty()
                 && state.status.is_some_and(|status| status != 0 && !SIGNAL_STATUSES.contains(&status)),
+            signal: state.status.filter(|status| SIGNAL_STATUSES.contains(status)).map(|status| status - 128),
             output: output.to_owned(),
         };
         EndedTest { statement: execution.statement.clone(), execution }

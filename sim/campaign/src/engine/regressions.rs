@@ -5,10 +5,10 @@ use crate::base::status::StatusEntry;
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState};
 use crate::engine::kept_timeouts;
-use crate::explore::requests::{pool_with_controls, require_request_support};
+use crate::explore::requests::{JudgedSchedule, pool_with_controls, require_request_support};
 use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
-use crate::run::known::{KnownTally, short_id};
+use crate::run::known::{KnownTally, known_exit, short_id};
 use crate::run::pool::RunPool;
 use crate::run::relatives::{FailureRelatives, is_still_drawn};
 use crate::run::trial::Trial;
@@ -19,7 +19,7 @@ use crate::store::other_failures::{RepeatedFailure, repeat_failure, write_bundle
 use crate::store::regression::{Regression, RegressionSearch};
 use crate::store::regression_directories::RegressionDirectories;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Outcome, PlanKey, RequestDeviation, Scenario, SuiteTest, Violation};
+use seedfast_sim::{FAULT_AT_REQUEST, Outcome, PlanKey, RequestDeviation, Scenario, SuiteTest, Violation};
 use serde::{Deserialize, Serialize};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -318,7 +318,7 @@ impl Campaign {
             if let Some(item) = &run.remainder {
                 doubt = Some(format!("its result is to review: {item}"));
             }
-            let kinds = FailureKind::all(&run.outcome);
+            let kinds = kinds_at_request(scenario, &run);
             let new =
                 known.first_new(&kinds).cloned().or_else(|| kept_timeouts::recurred(kept, &run, &known));
             failed = new.map(|kind| (kind, run));
@@ -366,6 +366,18 @@ impl Campaign {
         let bundle = Some(path.to_owned());
         Ok(RegressionFailure { kind: kind.name.clone(), invariant, what, repeats, unconfirmed, bundle })
     }
+}
+
+/// Returns the kinds of a schedule as `explore` reports them: an exit that is known by its request is not grouped.
+fn kinds_at_request(scenario: &dyn Scenario, run: &JudgedSchedule) -> Vec<FailureKind> {
+    let deviation = RequestDeviation::of_plan(&run.trial.plan);
+    let kinds = run.outcome.failures.iter().map(|failure| {
+        let identity = &failure.identity;
+        let cause = deviation.as_ref().filter(|_| identity.rule == FAULT_AT_REQUEST);
+        let known = cause.and_then(|cause| known_exit(scenario, &identity.invariant, cause));
+        known.unwrap_or_else(|| FailureKind::of_identity(identity))
+    });
+    kinds.collect()
 }
 
 /// Whether the error of a run arose before it began. Any later one may be the bug itself.

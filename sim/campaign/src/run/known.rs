@@ -3,7 +3,9 @@
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::FailureKind;
 use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
-use seedfast_sim::{KEY_MARK, KnownFailures, NO_RECOVERY, Outcome, Scenario, Violation};
+use seedfast_sim::{
+    FAULT_AT_REQUEST, KEY_MARK, KnownFailures, NO_RECOVERY, Outcome, RequestDeviation, Scenario, Violation,
+};
 use serde::{Deserialize, Serialize};
 
 /// The kind of the doubts that are items to review. As evidence they add up over seeds and shards.
@@ -144,6 +146,13 @@ impl KnownTally {
             }
         }
     }
+}
+
+/// Returns the kind that an exit of a suite's runner has by its request, if that is known. Such a pattern accepts one
+/// exit without all others.
+pub fn known_exit(scenario: &dyn Scenario, suite: &str, deviation: &RequestDeviation) -> Option<FailureKind> {
+    let kind = FailureKind::of_identity(&deviation.identity(suite, FAULT_AT_REQUEST, &scenario.node_names()));
+    KnownTally::of(scenario).reason(&kind).is_some().then_some(kind)
 }
 
 /// Selects the failure of a run that a command is about: that of the `wanted` kind, or else the first new one, or else
