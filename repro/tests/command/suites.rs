@@ -169,6 +169,19 @@ fn under_run_a_test_that_measures_time_or_has_its_own_error_is_to_review() {
 }
 
 #[test]
+fn a_sample_warns_of_a_test_that_does_not_end() {
+    let tests = "
+    def test_ends(self) -> None:
+        socket.setdefaulttimeout(1)
+        with socket.create_connection(('counter', 80)) as peer: peer.send(b'+'); peer.recv(1)
+    def test_polls(self) -> None:
+        while True: socket.create_connection(('counter', 80)).close(); time.sleep(0.01)";
+    let Some(scratch) = project("suite-endless", tests) else { return };
+    let ran = in_directory(&scratch, "explore c.toml -j1 --for 2m").exits(1);
+    ran.prints("DOUBTFUL").prints("test test_counter.Counter.test_polls: it is left out");
+}
+
+#[test]
 fn many_undecided_schedules_are_a_warning() {
     let tests = "
     def test_skips(self) -> None:

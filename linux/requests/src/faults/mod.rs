@@ -214,6 +214,10 @@ impl NumberedSchedules for RequestSpace {
             forgo_checkpoints(trial);
         } else if let Some(baseline) = self.failed_baseline(number) {
             tally = baseline.tally_failures(number, outcome);
+            // This plan differs from that of the survey, so the failure need not recur.
+            if outcome.failures.is_empty() {
+                survey::warn_left_out(baseline.failures.iter(), &mut outcome.evidence);
+            }
         } else {
             survey::add_coverage(&self.baselines, &mut outcome.evidence);
         }

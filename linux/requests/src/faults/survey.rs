@@ -235,17 +235,22 @@ pub(super) fn number(
     (space, Census { bounds: survey.bounds.clone(), levels, requests: Some(found) })
 }
 
-/// Warns of each test without a verdict, and of each suite of which an exploration checks little or nothing.
-pub(super) fn add_coverage(baselines: &[BaselineRun], evidence: &mut Evidence) {
-    let undecided = baselines.iter().filter(|run| !run.has_failed()).flat_map(|run| &run.failures);
-    // A sample omits long tests on purpose.
-    for (test, why) in undecided.filter(|(_, why)| why != TOO_LONG) {
+/// Warns of tests that get no faults and are no findings, each with its reason.
+pub(super) fn warn_left_out<'a>(tests: impl Iterator<Item = &'a (String, String)>, evidence: &mut Evidence) {
+    for (test, why) in tests {
         let doubt = Doubt::new(
             "it is left out, because it has no verdict even without faults",
             "deselect it, or add what it needs to the cluster",
         );
         evidence.of(&format!("test {}", mask(test))).warn("left-out", doubt.with_example(&mask(why)));
     }
+}
+
+/// Warns of each test without a verdict, and of each suite of which an exploration checks little or nothing.
+pub(super) fn add_coverage(baselines: &[BaselineRun], evidence: &mut Evidence) {
+    let undecided = baselines.iter().filter(|run| !run.has_failed()).flat_map(|run| &run.failures);
+    // A test that is too long for a sample may never end.
+    warn_left_out(undecided, evidence);
     // The baselines that have passed are no schedules, but count against those that end in a known failure.
     let passed = baselines.iter().filter(|run| run.has_passed).count() as u64;
     let (subject, warning) = KnownFailures::WARNING;
