@@ -214,6 +214,26 @@ fn a_false_assertion_after_a_retry_at_a_restarted_server_is_a_finding_unless_dat
     assert!(faults("data", "SUBSCRIBE", "PUBSUB").contains(&"server killed".to_owned()));
     assert!(faults("/dev/null", "SUBSCRIBE", "PUBSUB").contains(&"server killed".to_owned()));
     assert_eq!(faults("/dev/null", "LOAD", "RUN"), [""; 0]);
+    // No reply shows that data is lost.
+    assert!(
+        faults("/dev/null", "GET'); app.persist('SUBSCRIBE", "PUBSUB").contains(&"server killed".to_owned())
+    );
+}
+
+#[test]
+fn a_report_shows_a_false_assertion_after_a_restart_by_its_class() {
+    let scratch = plain("verdicts-holder-junit", "command = 'python3 -S test_app.py'\njunit = 'r.xml'");
+    for file in ["store.py", "app.py"] {
+        scratch.put(file, include_str!("verdicts/sessions.py").replace("JOURNAL", "data"));
+    }
+    let runner = "import app
+app.persist('SUBSCRIBE')
+result = '' if all(app.persist('PUBSUB') for _ in range(3)) else '<failure type=\"CLASS\"/>'
+with open('r.xml', 'w') as report: report.write(f'<testcase name=\"a\">{result}</testcase>')";
+    for (class, verdict) in [("AssertionError", "BROKEN"), ("SessionError", "DOUBTFUL")] {
+        scratch.put("test_app.py", runner.replace("CLASS", class));
+        in_directory(&scratch, EXPLORE).exits(1).prints(verdict);
+    }
 }
 
 #[test]

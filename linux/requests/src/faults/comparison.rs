@@ -353,12 +353,13 @@ impl<'a> RunComparison<'a> {
         let run = self.run.clone();
         let own = self.request();
         // An error may be how the code reports that its session has ended, unless a write was repeated.
-        if run.test.ending != TestEnding::Failed || run.is_opaque() {
+        if !run.has_false_assertion() {
             return Ok(run.has_reloaded && run.is_retried && own.shape.access >= DataAccess::Write);
         }
         let mut to_server =
             self.baseline().requests.iter().filter(|one| one.place.server == own.place.server);
-        if !run.has_reloaded && to_server.any(|one| one.shape.uses_stored_data()) {
+        // The loss of data explains a failure only if a reply has shown it.
+        if !run.has_reloaded && run.has_other_data && to_server.any(|one| one.shape.uses_stored_data()) {
             return Ok(false);
         }
         // A wrong reply can end a poll early, so counting its requests shows no retry. Surviving a reset does.

@@ -14,6 +14,9 @@ use seedfast_sim::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Parts of the names that test frameworks give to the errors of their assertions.
+const ASSERTION_CLASSES: [&str; 3] = ["Assertion", "Expectation", "ComparisonFailure"];
+
 /// What one run shows by itself.
 pub(super) struct RunSymptoms {
     pub(super) injected: Option<Nanos>,
@@ -40,6 +43,8 @@ pub(super) struct RunSymptoms {
     pub(super) seen: Option<(u64, bool)>,
     /// Whether a killed server has kept its data.
     pub(super) has_reloaded: bool,
+    /// Whether, after the fault, a request for that server's stored data or its reply differs from the baseline's.
+    pub(super) has_other_data: bool,
     /// Whether any other connection had a reply between the fault and the end of the test.
     pub(super) has_later_reply: bool,
     /// Whether the caller has sent anything in that time.
@@ -158,6 +163,8 @@ impl RunSymptoms {
             others.flat_map(|one| &one.writes[1]).any(|write| (injected..=test.time.end).contains(&write.at));
         let [usual, replies] =
             [&baseline.requests, &requests].map(|all| replies_by_request(all, test.time.start));
+        let expected = data_exchanges(&baseline.requests, place.server, own.at);
+        let exchanged = data_exchanges(&requests, place.server, injected.max(own.at + 1));
         let has_rule = |rule| outcome.failures.iter().any(|failure| failure.identity.rule == rule);
         RunSymptoms {
             injected: activity.injected,
@@ -187,6 +194,7 @@ impl RunSymptoms {
             }),
             seen: activity.conversation(place).map(|own| (own.read[0], own.is_reset)),
             has_reloaded: activity.has_reloaded,
+            has_other_data: !expected.starts_with(&exchanged),
             has_later_reply,
             has_later_request: requests
                 .iter()
@@ -207,6 +215,13 @@ impl RunSymptoms {
     pub(super) fn is_opaque(&self) -> bool {
         self.test.origin == ErrorOrigin::Unknown
             && (self.test.ending != TestEnding::Raised || self.test.exception.frames.is_empty())
+    }
+
+    /// Whether the test has failed by an assertion. An opaque runner shows that only by the class of the error.
+    pub(super) fn has_false_assertion(&self) -> bool {
+        let class = &self.test.exception.class;
+        self.test.ending == TestEnding::Failed
+            && (!self.is_opaque() || ASSERTION_CLASSES.iter().any(|part| class.contains(part)))
     }
 
     /// Returns the function of the project that has raised the test's error.
@@ -233,6 +248,12 @@ fn replies_by_request(requests: &[SeenRequest], since: Nanos) -> BTreeMap<u64, V
         replies.entry(one.digest).or_default().push(one.reply_digest);
     }
     replies
+}
+
+/// Returns the digests of the requests for a server's stored data from a time on, and of their replies.
+fn data_exchanges(requests: &[SeenRequest], server: u8, since: Nanos) -> Vec<(u64, u64)> {
+    let later = requests.iter().filter(|one| one.place.server == server && one.at >= since);
+    later.filter(|one| one.shape.uses_stored_data()).map(|one| (one.digest, one.reply_digest)).collect()
 }
 
 fn service_answer(
