@@ -60,7 +60,8 @@ fn tests_that_fail_without_faults_are_listed_and_left_out() {
     one_seed(&scratch, JUNIT).exits(0).prints("2 passed tests").prints("test Shop > wrong: it is left out");
 
     scratch.put("c.toml", format!("{JUNIT}select = '{{test}}'"));
-    let ran = in_directory(&scratch, "run c.toml --seeds 0..12 -j1 --verbose").exits(0);
+    let ran = in_directory(&scratch, "run c.toml --seeds 0..12 -j1 --verbose").exits(1);
+    ran.prints("DOUBTFUL");
     ran.prints("12 passed tests").prints("failed: AssertionError: 1 < 2").prints("failed: no earlier test");
 }
 
@@ -164,7 +165,8 @@ fn under_run_a_test_that_measures_time_or_has_its_own_error_is_to_review() {
         except OSError: result = None
         self.assertTrue(result)";
     let Some(scratch) = project("suite-controls", tests) else { return };
-    let ran = in_directory(&scratch, "run c.toml --seeds 0..40 -j1 --no-shrink --json").exits(0);
+    let ran = in_directory(&scratch, "run c.toml --seeds 0..40 -j1 --no-shrink --json").exits(1);
+    assert_eq!(ran.json()["failed"], serde_json::json!([]));
     ran.prints("(timing): tests to counter").prints("test test_counter.Counter.test_value");
 }
 
