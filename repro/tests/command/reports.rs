@@ -22,7 +22,7 @@ fn a_pass_fits_a_screen_however_many_judges_and_warnings_it_has() {
     let judges =
         String::from_iter((0..50).map(|number| format!("judges.j{number}.unique = 'id{number} '\n")));
     scratch.put("c.toml", format!("faults = []\nclient.c.command = 'echo id0 1'\n{judges}"));
-    let ran = in_directory(&scratch, "run c.toml --seeds 0..1 -j 1").exits(0);
+    let ran = in_directory(&scratch, "run c.toml --seeds 0..1 -j 1").exits(1);
     ran.prints("checked      j0: ").prints("WARNING  j1:").prints("more; --verbose explains all");
     assert!(ran.out.lines().count() <= 25, "{}", ran.out);
     in_directory(&scratch, "run c.toml --seeds 0..1 -j 1 -v").prints("WARNING  j9:").prints("\n  j9 ");

@@ -403,7 +403,7 @@ fn a_plain_password_damages_no_name_and_no_known_line() {
     );
     run(&scratch, "keep named.repro").exits(0);
     fs::remove_dir_all(scratch.file("seedfast-regressions")).unwrap();
-    scratch.put("c.toml", format!("{cluster}[known]\n{line}"));
+    scratch.put("c.toml", format!("allow_warnings = 'mostly-known'\n{cluster}[known]\n{line}"));
     run(&scratch, CAMPAIGN).exits(0);
 }
 

@@ -75,7 +75,8 @@ fn files_are_struck_by_their_names() {
         1,
         &["BAD", "sync of *.log"],
     );
-    run(&scratch, &file(syncs, "fault = 'failed_sync', file = 'c', at = '0s'"), 0, &["it injected nothing"]);
+    let other_file = file(&format!("echo starts; {syncs}"), "fault = 'failed_sync', file = 'c', at = '0s'");
+    run(&scratch, &other_file, 0, &["it injected nothing"]);
     for (fault, size) in [("damage", "-eq"), ("truncation", "-lt")] {
         let reads = format!(
             "printf abc >a; printf abc >b; sleep 1; [ \"$(cat a)\" != abc -a $(cat b) = abc -a $(wc -c <a) {size} 3 ] && echo BAD"

@@ -490,7 +490,10 @@ fn the_kind_of_a_failure_has_no_frame_of_a_java_library() {
     scratch.put("stack", stack);
     let cluster = "faults = []\ntest.t = { files = ['stack'], command = 'cat stack; exit 1' }";
     for (rest, code) in [("twice at Shop.pay", 0), ("twice at Shop.ship", 1)] {
-        scratch.put("c.toml", format!("{cluster}\nknown.ours = '^t: AssertionError: {rest}$'"));
+        scratch.put(
+            "c.toml",
+            format!("{cluster}\nallow_warnings = 'mostly-known'\nknown.ours = '^t: AssertionError: {rest}$'"),
+        );
         in_directory(&scratch, "run c.toml --seeds 0..1 -j1 --no-shrink").exits(code);
     }
 }

@@ -16,7 +16,7 @@ use std::fmt::Write as _;
 
 /// Maximum width to which the names of subjects are padded.
 const WIDEST_SUBJECT: usize = 40;
-/// Maximum number of warnings that a summary explains.
+/// A summary explains up to this number of warnings. Of more it explains only the first, so that it fits a screen.
 const MAX_EXPLAINED: usize = 5;
 
 /// A warning about the pass of a scenario.
@@ -110,7 +110,8 @@ pub(crate) fn paragraphs(warnings: &[ScenarioWarning<'_>], noun: &str, paint: Pa
 
 /// Formats the lines of the first warnings, and names the others in the last line.
 pub(super) fn brief_warnings(warnings: &[ScenarioWarning<'_>], noun: &str, paint: Paint) -> Vec<String> {
-    let (explained, others) = warnings.split_at(warnings.len().min(MAX_EXPLAINED));
+    let (explained, others) =
+        warnings.split_at(if warnings.len() > MAX_EXPLAINED { 1 } else { warnings.len() });
     let text = paragraphs(explained, noun, paint);
     let mut lines: Vec<_> = text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect();
     if !others.is_empty() {
