@@ -65,7 +65,7 @@ fn files_are_struck_by_their_names() {
     let scratch = Scratch::new("named-files");
     let file = |command: &str, rule: &str| {
         format!(
-            "faults = []\nfaults_for = '2s'\nsettle = '2s'\nserver.s.command = '{command}'\nrules.r = {{ {rule} }}\njudges.j.never = 'BAD'"
+            "faults = []\nfaults_for = '2s'\nsettle = '2s'\nserver.s.command = 'echo starts; {command}'\nrules.r = {{ {rule} }}\njudges.j.never = 'BAD'"
         )
     };
     let syncs = "sleep 1; echo 1 >a; echo 1 >b.log; sync a && ! sync b.log && sync b.log && echo BAD";
@@ -75,7 +75,7 @@ fn files_are_struck_by_their_names() {
         1,
         &["BAD", "sync of *.log"],
     );
-    let other_file = file(&format!("echo starts; {syncs}"), "fault = 'failed_sync', file = 'c', at = '0s'");
+    let other_file = file(syncs, "fault = 'failed_sync', file = 'c', at = '0s'");
     run(&scratch, &other_file, 0, &["it injected nothing"]);
     for (fault, size) in [("damage", "-eq"), ("truncation", "-lt")] {
         let reads = format!(
