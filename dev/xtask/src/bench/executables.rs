@@ -156,7 +156,9 @@ impl ServerLoad {
 
     fn simulate(&self, binary: &Binary, settings: &str, client: &str, seeds: u32) -> TaskResult {
         let table = |name: &str, line: &str| format!("[{name}]\ncommand = {line:?}\nenv.PATH = '{PATH}'\n");
-        let mut text = format!("faults = []\nsettle = '1h'\n{settings}\n{}", table("client.load", client));
+        // The figures for idle time and for booting have a client that sends nothing.
+        let common = "faults = []\nsettle = '1h'\nallow_warnings = 'no-requests'";
+        let mut text = format!("{common}\n{settings}\n{}", table("client.load", client));
         text.extend(
             self.servers.iter().enumerate().map(|(index, line)| table(&format!("server.s{index}"), line)),
         );
