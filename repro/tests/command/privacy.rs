@@ -137,6 +137,45 @@ fn a_secret_of_env_is_in_no_output_and_options_stay_readable() {
     assert_no_secret(&scratch, ran);
 }
 
+/// Returns the bundle of a test that prints one variable.
+fn bundle_with_variable(name: &str, value: &str) -> String {
+    let cluster = failing(&format!("echo got ${name}")) + &format!("env.{name} = '{value}'");
+    let scratch = project(&[("c.toml", &cluster)]);
+    run(&scratch, CAMPAIGN).exits(1);
+    read_text(scratch.file(BUNDLE))
+}
+
+#[test]
+fn a_plain_value_of_env_under_the_name_of_a_secret_is_masked() {
+    for (name, value) in [
+        ("SIGNING_KEY", "madeupword"),
+        ("DB_AUTH", "made_up"),
+        ("SMTP_TOKEN", "12345678"),
+        ("SALT", "madeupsalt"),
+        ("HOOK", "madeupAbCdEfGhIjKlMnOpQrSt"),
+    ] {
+        let bundle = bundle_with_variable(name, value);
+        assert!(bundle.contains("got ***") && !bundle.contains(value), "{bundle}");
+    }
+}
+
+#[test]
+fn an_ordinary_value_of_env_leaves_the_cluster_file_in_the_bundle() {
+    for (name, value) in [
+        ("COMMIT", "9f3a1c7e2b"),
+        ("REQUEST_ID", "550e8400-e29b-41d4-a716-446655440000"),
+        ("ACCESS_TOKEN_EXPIRE_MINUTES", "1440"),
+        ("MAX_KEYS", "1000000"),
+        ("AUTH", "disabled"),
+        ("AUTH_ADDR", "login-0:8080"),
+        ("TLS_KEY", "/etc/tls/server.key"),
+        ("JAVA_OPTS", "-XX:+ExitOnOutOfMemoryError"),
+    ] {
+        let bundle = bundle_with_variable(name, value);
+        assert!(bundle.contains(&format!("got {value}")) && digits_of(&bundle, "c.toml") == 32, "{bundle}");
+    }
+}
+
 #[test]
 fn a_replaced_bundle_loses_what_has_become_private_and_still_replays() {
     let scratch = project(&[("c.toml", &failing("cat notes >/dev/null")), ("notes", "madeup text")]);

@@ -23,7 +23,7 @@ const SHORTEST_PIECE: usize = 6;
 /// The length up to which a password in lower case, such as `test`, may be a part of another word.
 const LONGEST_WORD: usize = 10;
 /// Values that switch a setting, whatever its name.
-const SWITCHES: [&str; 4] = ["true", "false", "none", "null"];
+const SWITCHES: [&str; 6] = ["true", "false", "none", "null", "enabled", "disabled"];
 /// What reports put where they have cut a text.
 const CUT_STARTS: [&str; 5] = ["..", " ..", "[..", "\"..", "\" and "];
 const CUT_END: &str = "..]";
@@ -95,7 +95,10 @@ pub(crate) fn add(name: Option<&str>, value: &str) {
 pub fn conceal_variable(program: &str, name: &str, value: &str) {
     for line in value.lines().map(str::trim).filter(|line| !line.contains(SECRET_PLACEHOLDER)) {
         let mut found = of_parameter(name, line);
-        if !names::is_descriptive_name(name) {
+        if is_secret_name(name) && !names::is_file_path(line) && !names::is_quantity(name, line) {
+            found.push(line);
+        }
+        if !names::is_descriptive_name(name) && !names::is_identifier_name(name) {
             let words = line.split([' ', '=']).filter(|word| !names::is_file_path(word));
             found.extend(words.flat_map(names::generated_parts).filter(|part| names::looks_random(part)));
         }

@@ -9,12 +9,15 @@ const SECRET_LAST_WORDS: &str =
 /// Last words that add nothing, as in `X-Session-Id`.
 const NEUTRAL_LAST_WORDS: &str = "id value";
 /// Last words of a name whose value only describes a secret, as in `PASSWORD_FILE`.
-const METADATA_LAST_WORDS: &str = "algorithm backend dir directory domain enabled expiry file host hostname image length \
-    lifetime method mode name path port prefix provider service size timeout ttl type version";
+const METADATA_LAST_WORDS: &str = "algorithm backend days dir directory domain enabled expiry file host hostname hours \
+    image length lifetime method minutes mode name path port prefix provider seconds service size timeout ttl type \
+    version";
 /// Last words of a name whose value is a name, unless another word says otherwise, as in `PASSWORD_DB`.
 const NAMING_LAST_WORDS: &str = "bucket database db header queue region tag topic user username";
 /// Last words of a name whose value is an address, of which only a part can be secret.
-const ADDRESS_LAST_WORDS: &str = "endpoint uri url";
+const ADDRESS_LAST_WORDS: &str = "addr address endpoint uri url";
+/// Last words of a name whose value looks random but is public.
+const IDENTIFIER_LAST_WORDS: &str = "checksum commit digest id revision sha uuid";
 /// The kinds of keys and tokens that identify data instead of granting access.
 const PUBLIC_KINDS: &str = "cache continuation fencing foreign idempotency page partition primary public range routing \
     row shard sort";
@@ -27,7 +30,9 @@ const FILE_EXTENSIONS: &str =
 const SHORTEST_GENERATED: usize = 8;
 /// The length from which any word counts as generated.
 const LONGEST_NAME: usize = 20;
-/// The number of changes between letters and digits from which a word is no name.
+/// The number of digits up to which a number is a port or a size.
+const LONGEST_QUANTITY: usize = 5;
+/// The number of changes between letters and digits, or to upper case, from which a word may be random.
 const FEWEST_RANDOM_CHANGES: usize = 3;
 
 fn is_among(word: &str, list: &str) -> bool {
@@ -96,6 +101,17 @@ pub(super) fn is_descriptive_name(name: &str) -> bool {
         && !has_secret_word(&words)
 }
 
+/// Whether a name says that its value identifies something, as `GIT_COMMIT` and `CLUSTER_ID` do.
+pub(super) fn is_identifier_name(name: &str) -> bool {
+    words_of(name).last().is_some_and(|last| is_among(last, IDENTIFIER_LAST_WORDS))
+}
+
+/// Whether a value is a short number, or a bound such as `MAX_KEYS=1000000`.
+pub(super) fn is_quantity(name: &str, value: &str) -> bool {
+    let is_bound = words_of(name).iter().any(|word| is_among(word, "limit max min"));
+    value.bytes().all(|byte| byte.is_ascii_digit()) && (value.len() <= LONGEST_QUANTITY || is_bound)
+}
+
 /// Whether a value is the path of a file, or a list of such paths.
 pub(super) fn is_file_path(value: &str) -> bool {
     value.split(':').all(|path| {
@@ -144,11 +160,15 @@ pub(crate) fn generated_parts(value: &str) -> impl Iterator<Item = &str> {
     parts.filter(move |part| part.len() >= LONGEST_NAME || part.split(['-', '_', '+']).any(is_mixed))
 }
 
-/// Whether letters and digits alternate in a word more often than in `postgres16` or `Xmx1024m`.
+/// Whether letters and digits, or cases, alternate in a word more often than in `Xmx1024m` or `ExitOnOutOfMemoryError`.
 pub(super) fn looks_random(word: &str) -> bool {
-    let is_change =
-        |pair: &&[u8]| pair.iter().any(u8::is_ascii_digit) && pair.iter().any(u8::is_ascii_alphabetic);
-    word.as_bytes().windows(2).filter(is_change).count() >= FEWEST_RANDOM_CHANGES
+    let is_frequent = |is_change: fn(&[u8]) -> bool| {
+        word.as_bytes().windows(2).filter(|pair| is_change(pair)).count() >= FEWEST_RANDOM_CHANGES
+    };
+    let has_many_capitals = 3 * word.bytes().filter(u8::is_ascii_uppercase).count() >= word.len();
+    is_frequent(|pair| pair.iter().any(u8::is_ascii_digit) && pair.iter().any(u8::is_ascii_alphabetic))
+        || (has_many_capitals
+            && is_frequent(|pair| pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase()))
 }
 
 /// Whether a part of a value looks generated.
