@@ -177,6 +177,38 @@ fn an_ordinary_value_of_env_leaves_the_cluster_file_in_the_bundle() {
 }
 
 #[test]
+fn what_a_program_prints_of_a_closed_file_is_masked_but_for_ordinary_settings() {
+    let files = [
+        ("admins", "# One for each line.\nmadeup-pw\nalice:madeuppw\nbob madeup2Xy9z\n"),
+        ("db_pass", "madeup correct horse\n"),
+        ("conf.py", "PASSWORD = \"madeupPy7x\"\npassword = request.form\n"),
+        ("peers", "10.0.0.1 localhost\n10.0.0.2\nstore:5432\n/var/lib/store\n"),
+    ];
+    let scratch = project(&files);
+    scratch.put("c.toml", failing("echo $(cat admins db_pass conf.py); echo $(cat peers)"));
+    for (name, _) in files {
+        set_mode(scratch.file(name), 0o600);
+    }
+    let ran = run(&scratch, &format!("{CAMPAIGN} --junit seedfast-failures/j.xml")).exits(1);
+    ran.prints("*** alice:*** bob *** ***").prints("request.form");
+    ran.prints("10.0.0.1 localhost 10.0.0.2 store:5432 /var/lib/store");
+    assert_no_secret(&scratch, ran);
+}
+
+#[test]
+fn the_commands_and_inline_files_of_a_private_cluster_file_are_masked() {
+    let cluster = r#"faults = []
+        [test.t]
+        files = { "app.conf" = "password = madeupInline7\nport = 8080" }
+        command = 'true --port 5432 --password madeupCmd7x; cat app.conf; false'"#;
+    let scratch = project(&[("c.toml", cluster)]);
+    set_mode(scratch.file("c.toml"), 0o600);
+    let ran = run(&scratch, &format!("{CAMPAIGN} --junit seedfast-failures/j.xml")).exits(1);
+    ran.prints("true --port 5432 --password ***; cat app.conf").prints("port = 8080");
+    assert_no_secret(&scratch, ran);
+}
+
+#[test]
 fn a_replaced_bundle_loses_what_has_become_private_and_still_replays() {
     let scratch = project(&[("c.toml", &failing("cat notes >/dev/null")), ("notes", "madeup text")]);
     let state = Scratch::new("state");

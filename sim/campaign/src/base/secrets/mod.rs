@@ -13,6 +13,7 @@ use serde::ser::Error;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -113,17 +114,34 @@ pub fn conceal_variable(program: &str, name: &str, value: &str) {
     }
 }
 
+/// Adds an entry of a list that may be one of passwords, unless it is a short number, an address or a path.
+pub(crate) fn add_entry(entry: &str, secrecy: Secrecy) {
+    if !names::is_quantity("", entry) && entry.parse::<IpAddr>().is_err() && !names::is_file_path(entry) {
+        add_value(entry, secrecy);
+    }
+}
+
 fn passwords_of_urls(line: &str) -> impl Iterator<Item = &str> {
     let urls = line.split("://").skip(1);
     let passwords = urls.filter_map(|url| Some(url.rsplit_once('@')?.0.split_once(':')?.1));
     passwords.filter(|password| !names::is_reference(password))
 }
 
-/// Adds the passwords in a line of settings, such as `user=a password=b`, JSON or a URL.
+/// Returns the long options of a command with the words that follow them, as in `--password x`.
+fn options_of(line: &str) -> impl Iterator<Item = (&str, &str)> {
+    let words = line.split([' ', '\t', ';', ',', '"', '\'', ']']).filter(|word| !word.is_empty());
+    words.clone().zip(words.skip(1)).filter(|(name, value)| {
+        let is_switch = name.starts_with("--no-") || name.ends_with("-stdin");
+        name.starts_with("--") && !is_switch && !value.starts_with('-')
+    })
+}
+
+/// Adds the passwords in a line of settings, such as `user=a password=b`, a command, JSON or a URL.
 pub(crate) fn add_settings(line: &str, secrecy: Secrecy) {
     let settings = line.split([',', ';', '&', '?', '{']).chain(line.split(' '));
     // The name in `//registry/:_authToken=x` follows a colon.
     let settings = settings.flat_map(|setting| [setting.split_once('='), setting.split_once(':')]).flatten();
+    let settings = settings.chain(options_of(line));
     let is_name = |name: &str| !name.contains(['=', '@']) && !name.contains("://") && is_secret_name(name);
     let marks = [' ', '"', '\'', '}'];
     let settings = settings.filter(|(name, value)| is_name(name) && !value.starts_with("//"));

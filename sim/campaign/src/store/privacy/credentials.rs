@@ -34,6 +34,9 @@ const PATH_ENDS: [&str; 3] = [".docker/config.json", ".m2/settings.xml", "gh/hos
 
 /// The extensions of the code and the output that builds and runs leave behind. What follows `token:` there is no secret.
 const GENERATED_EXTENSIONS: &str = "c cjs css go h html java js log map md mjs out py rb repro rs ts";
+/// The extensions that a list of passwords may have.
+const LIST_EXTENSIONS: &str = "list lst txt";
+const QUOTES: [char; 2] = ['"', '\''];
 /// The length up to which an unshared file may be one of settings.
 pub(in crate::store) const LONGEST_SETTINGS: u64 = 16 << 10;
 
@@ -145,8 +148,23 @@ pub(super) fn add_well_known(path: &Path, text: &str) {
 
 /// Adds what looks like a secret in a file that git does not share, or that `is_closed` to other users.
 pub(super) fn add_suspected(path: &Path, contents: &[u8], is_closed: bool) {
-    if contents.len() as u64 <= LONGEST_SETTINGS && !is_among(path.extension(), GENERATED_EXTENSIONS) {
-        add_secrets(path, &super::settings_text(contents), Secrecy::Suspected, is_closed);
+    if contents.len() as u64 > LONGEST_SETTINGS {
+        return;
+    }
+    let text = super::settings_text(contents);
+    let add_settings = |line: &str| secrets::add_settings(line.trim(), Secrecy::Suspected);
+    if !is_among(path.extension(), GENERATED_EXTENSIONS) {
+        add_secrets(path, &text, Secrecy::Suspected, is_closed);
+    } else if is_closed {
+        // In code, only a literal is a password.
+        let lines = text
+            .lines()
+            .map(|line| line.split(" #").next().unwrap_or(line).trim_end_matches([' ', ',', ';']));
+        lines.filter(|line| line.ends_with(QUOTES)).for_each(add_settings);
+    }
+    if is_among(path.extension(), "toml") {
+        // The strings of a cluster file are commands and whole files.
+        text.split(QUOTES).flat_map(str::lines).flat_map(|line| line.split("\\n")).for_each(add_settings);
     }
 }
 
@@ -158,7 +176,31 @@ fn add_secrets(path: &Path, text: &str, secrecy: Secrecy, may_be_list: bool) {
         let passwords = words.iter().filter(|word| looks_generated(word) || is_secret_name(&name));
         passwords.for_each(|password| secrets::add_value(password, secrecy));
     }
+    let is_plain_text = path.extension().is_none() || is_among(path.extension(), LIST_EXTENSIONS);
+    if may_be_list && is_plain_text && !text.starts_with("#!") {
+        add_list(&words, is_secret_name(&name), secrecy);
+    }
     text.lines().for_each(|line| secrets::add_settings(line.trim(), secrecy));
+}
+
+/// Adds the passwords in lines such as `password`, `user:password` and `user password`.
+///
+/// With a umask of 077 every file is closed, so prose and the plain words of a table such as `hosts` must stay readable.
+fn add_list(lines: &[&str], has_secret_name: bool, secrecy: Secrecy) {
+    let entries = lines.iter().filter(|line| !line.starts_with("# "));
+    let is_short = |line: &&&str| line.split_whitespace().count() <= 2;
+    let is_list = has_secret_name || entries.clone().all(|line| is_short(&line));
+    if has_secret_name {
+        entries.clone().for_each(|line| secrets::add_value(line, secrecy));
+    }
+    for line in entries.filter(is_short) {
+        let last = line.split_whitespace().next_back().unwrap_or(line);
+        let password = last.split_once(':').map_or(last, |(_, password)| password);
+        let is_certain = has_secret_name || (is_list && last == *line);
+        if (is_certain || looks_generated(password)) && !password.starts_with("//") {
+            secrets::add_entry(password, secrecy);
+        }
+    }
 }
 
 #[cfg(test)]
