@@ -12,6 +12,7 @@ use seedfast_scenarios::full_stack::scene::FullStack;
 use seedfast_scenarios::recorded::{self, Recordings, Store};
 use seedfast_sim::{NoTrace, World};
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt;
 
 /// Text that the simulated clients write into every command: prefixes of keys, and the padding of values.
 const WORDS: [&[u8]; 3] = [b"list-", b"register-", b"......"];
@@ -113,6 +114,7 @@ fn a_redacted_recording_supports_until_and_is_not_redacted_twice() {
     let path = scratch.put("n1.rec", &incarnation);
     let to = scratch.file("redacted.rec");
     seedfast(&["replay", &path, "--redact", &to]).exits(0);
+    assert_eq!(std::fs::metadata(&to).unwrap().mode() & 0o777, 0o600);
     for until in ["1", "200", "500ms"] {
         let (was, is) =
             (seedfast(&["replay", &path, "--until", until]), seedfast(&["replay", &to, "--until", until]));

@@ -190,9 +190,11 @@ pub(super) fn redact(from: &Path, to: &Path, secret: &Secret, reporter: &Reporte
     let (learned, answers) = learn(from, secret, reporter)?;
     let name = to.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let temporary = to.with_file_name(format!(".{name}.{}.draft", std::process::id()));
+    // The draft keeps this mode when it is filled.
+    seedfast_campaign::files::write_private(&temporary, &[])?;
     let result = record(from, &temporary, learned, &answers, reporter)
         .and_then(|()| File::open(&temporary).map_err(|error| cannot_write(to, &error)))
-        .and_then(|redacted| seedfast_campaign::files::write_from(to, redacted));
+        .and_then(|redacted| seedfast_campaign::files::write_private_from(to, redacted));
     let _ = std::fs::remove_file(&temporary);
     result
 }

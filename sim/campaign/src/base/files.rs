@@ -48,16 +48,16 @@ const OWNER_ONLY: u32 = 0o600;
 ///
 /// # Errors
 /// If the file cannot be written; the error contains the reason.
-pub fn write(path: &Path, bytes: &[u8]) -> Result<(), UserError> {
-    write_from(path, bytes)
+pub fn write(path: &Path, mut bytes: &[u8]) -> Result<(), UserError> {
+    write_within_mode(path, &mut bytes, ANY_MODE)
 }
 
-/// Like [`write()`], for contents that may not fit into memory.
+/// Like [`write_private`], for contents that may not fit into memory.
 ///
 /// # Errors
 /// If the contents cannot be read, or the file cannot be written.
-pub fn write_from(path: &Path, mut contents: impl Read) -> Result<(), UserError> {
-    write_within_mode(path, &mut contents, ANY_MODE)
+pub fn write_private_from(path: &Path, mut contents: impl Read) -> Result<(), UserError> {
+    write_within_mode(path, &mut contents, OWNER_ONLY)
 }
 
 /// Like [`write()`], for contents that cannot be masked. Only the owner may read the file.
