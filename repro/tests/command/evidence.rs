@@ -350,14 +350,15 @@ fn a_forbidden_line_in_a_buffer_is_a_warning() {
 }
 
 #[test]
-fn a_panic_is_a_crash_wherever_the_server_writes_it() {
-    let scratch = Scratch::new("evidence-redirected");
-    for target in ["2>log", "2>/dev/null", "2>&1 | cat >log"] {
-        let panic =
-            r#"perl -e 'print STDERR $_ for "panic: ", "odd\n\n", "goroutine 1 [running]:\n"; exit 2'"#;
-        let cluster =
-            format!("faults = []\nserver.it.command = '''mkdir seen && {panic} {target}; sleep 99'''");
-        assert_eq!(result(&scratch, &cluster), "crash", "{target}");
+fn a_start_script_may_probe_with_a_silenced_command() {
+    let scratch = Scratch::new("evidence-probes");
+    let probe =
+        r#"sh -c 'printf "Traceback (most recent call last):\n  File a\nAssertionError\n" >&2; exit 1'"#;
+    for target in ["2>log", "2>/dev/null", "2>&1 | grep -q new"] {
+        let cluster = format!(
+            "faults = []\njudges.j.at_end = 'serves'\nserver.it.command = '''{probe} {target} || echo serves; sleep 99'''"
+        );
+        assert_eq!(result(&scratch, &cluster), "", "{target}");
     }
 }
 

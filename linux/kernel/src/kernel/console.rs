@@ -57,8 +57,6 @@ pub(super) struct NodeConsole {
     /// The standard input of the latest program that had a driver.
     pub(super) input: Option<InputPipe>,
     pub(super) errors: RuntimeErrors,
-    /// The process that has last written to a redirected standard error, and its incomplete line.
-    pub(super) redirected: (i32, Vec<u8>),
     pub(super) unflushed: UnflushedLines,
     /// The reported failures that the scene has not taken yet. The trace has only their invariants and descriptions.
     pub(super) failures: VecDeque<FailureRecord>,
@@ -109,7 +107,6 @@ impl NodeConsole {
 
     pub(super) fn discard_incomplete_lines(&mut self) {
         self.lines.iter_mut().for_each(Vec::clear);
-        self.redirected.1.clear();
         self.errors.discard_latest();
     }
 }

@@ -323,7 +323,6 @@ impl Cluster {
                 allows_panics: self.allows_panics,
                 tolerates_panics_until: plan.get(&PlanKey::ToleratesPanicsUntil).unwrap_or_default(),
                 checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
-                watches_redirected_errors: plan.has(&PlanKey::RedirectedErrors),
                 watches_buffers: self.has_line_readers(),
                 allows_crash_loops: self.outer.is_some(),
                 growth: self.growth,

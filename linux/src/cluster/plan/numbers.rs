@@ -2,7 +2,6 @@
 
 use super::instances_key;
 use crate::cluster::{Cluster, ProgramSpec};
-use crate::kernel::ProgramRole;
 use crate::kernel::settings::switches::REACHES_WAKES;
 use crate::platform::ProgramMain;
 use seedfast_sim::sorting::CollectTree;
@@ -11,8 +10,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The settings that are 1 in every drawn plan that they concern. A stored plan may lack them, and then keeps its run.
-pub(crate) const REVISIONS: [PlanKey; 4] =
-    [PlanKey::NamedTimeZone, PlanKey::VolumeWriters, PlanKey::StrictTests, PlanKey::RedirectedErrors];
+pub(crate) const REVISIONS: [PlanKey; 3] =
+    [PlanKey::NamedTimeZone, PlanKey::VolumeWriters, PlanKey::StrictTests];
 
 impl Cluster {
     /// Returns the [`REVISIONS`] that concern this cluster.
@@ -23,7 +22,6 @@ impl Cluster {
             (PlanKey::NamedTimeZone, executables().next().is_some()),
             (PlanKey::VolumeWriters, self.mounts().is_ok_and(|mounts| !mounts.shared.is_empty())),
             (PlanKey::StrictTests, executables().any(|program| program.strict_arguments().is_some())),
-            (PlanKey::RedirectedErrors, executables().any(|program| program.role == ProgramRole::Server)),
         ];
         all.into_iter().filter_map(|(key, applies)| applies.then_some(key))
     }

@@ -103,12 +103,7 @@ impl Kernel {
 
     #[inline]
     pub(in crate::kernel) fn write(&mut self, fd: i32, buffers: IoBuffers, at: Option<u64>) -> CallResult {
-        let count = self.write_with(fd, buffers, at, TransferFlags::default())?;
-        if fd == STDERR_FILENO {
-            // `/dev/null` takes even bytes that cannot be read.
-            _ = self.watch_redirected(buffers, count as usize);
-        }
-        Ok(count)
+        self.write_with(fd, buffers, at, TransferFlags::default())
     }
 
     #[inline]

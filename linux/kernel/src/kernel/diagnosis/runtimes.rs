@@ -1,8 +1,7 @@
 //! Passes what processes print to the readers of errors, which distinguish a runtime's crash from an orderly failure.
 
 use crate::kernel::console::without_colours;
-use crate::kernel::descriptors::{IoBuffers, ObjectKind};
-use crate::kernel::{CallResult, ClusterProgress, Kernel, ProgramRole};
+use crate::kernel::{ClusterProgress, Kernel, ProgramRole};
 use seedfast_languages::{FailedExit, RuntimeErrors};
 
 /// The number of bytes of a line that are examined.
@@ -43,39 +42,6 @@ impl Kernel {
     #[inline]
     pub(in crate::kernel) fn note_result(&mut self, result: i64) {
         self.files.note_result(result);
-    }
-
-    /// Examines `count` bytes that a server has written to its standard error, if that is not the node's output.
-    #[cold]
-    pub(in crate::kernel) fn watch_redirected(&mut self, buffers: IoBuffers, count: usize) -> CallResult<()> {
-        let object = self.caller.object_id(libc::STDERR_FILENO)?;
-        if !self.cluster.supervision.watches_redirected_errors
-            || self.setup.role != ProgramRole::Server
-            || matches!(self.objects.kind_of(object), Some(ObjectKind::Console(_)))
-            || !self.caller.process.space.has_own_runtime()
-            || self.command_of_caller().is_some()
-        {
-            return Ok(());
-        }
-        // The call has ended, and its bytes are needed from their beginning.
-        self.caller.call.transferred = 0;
-        self.caller.gather(buffers, count)?;
-        let process = self.caller.process.id();
-        let (writer, line) = &mut self.console.redirected;
-        if std::mem::replace(writer, process) != process {
-            line.clear();
-        }
-        let follows_failed_call =
-            || self.network.follows_failed_call(&self.caller, self.progress.has_faults());
-        for piece in self.caller.scratch.split_inclusive(|byte| *byte == b'\n') {
-            line.extend_from_slice(piece);
-            line.truncate(LONGEST_MESSAGE);
-            if piece.ends_with(b"\n") {
-                watch_line(&mut self.console.errors, process, self.caller.now(), line, &follows_failed_call);
-                line.clear();
-            }
-        }
-        Ok(())
     }
 
     /// Returns what the runtime of the current process printed before it aborted.

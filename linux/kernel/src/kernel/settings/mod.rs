@@ -153,8 +153,6 @@ pub struct SupervisionRules {
     pub tolerates_panics_until: u64,
     /// Whether every waiting call is attempted at the end of each turn, to find the wake-ups that the model loses.
     pub checks_wakeups: bool,
-    /// Whether the errors of a server's runtime are also read from a standard error that leads to a file or a pipe.
-    pub watches_redirected_errors: bool,
     /// Whether the lines are collected that processes never flush.
     pub watches_buffers: bool,
     /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
