@@ -332,6 +332,10 @@ fn a_forbidden_line_in_a_buffer_is_a_warning() {
             "/usr/bin/ruby",
             r#"ruby --disable-gems -e 'puts "TEXT" if (Dir.mkdir "seen" rescue nil); sleep 99'"#,
         ),
+        (
+            "/usr/bin/ruby",
+            r#"ruby --disable-gems -e 'puts "TEXT" if (Dir.mkdir "seen" rescue nil); exit!(0)'; sleep 99"#,
+        ),
         ("/usr/bin/sed", "(mkdir seen && echo TEXT; sleep 99) | sed s/a/a/"),
     ];
     let faults =

@@ -155,10 +155,7 @@ impl Kernel {
     }
 
     fn end_child(&mut self, end: ProcessEnd) {
-        // A child that exits without a flush usually holds only a copy of its parent's buffer.
-        if matches!(end, ProcessEnd::Killed(_)) {
-            self.search_own_buffers(false);
-        }
+        self.search_own_buffers(false);
         self.end_command(end);
         self.signal_waiting_shell();
         self.abandon_all_mutexes();
