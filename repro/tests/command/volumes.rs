@@ -84,6 +84,26 @@ fn a_volume_that_power_losses_spare_is_a_warning() {
 }
 
 #[test]
+fn a_spared_change_of_names_is_a_warning_unless_it_is_of_a_lock() {
+    for (change, is_warned) in [
+        (": >/v/done", true),
+        ("mv /v/old /v/new", true),
+        ("rm /v/old", true),
+        (": >/v/old", true),
+        (": >/v/a.lock; rm /v/a.lock; : >/v/LOCK; mkfifo /v/fifo", false),
+    ] {
+        let cluster = format!(
+            "faults = []\nsettle = '2s'\nrules.r = {{ fault = 'power_loss', on = 'a', at = '1s', lasts = '1s' }}
+            judges.j.at_end = 'serves'
+            [server.a]\nmounts.'/v'.volume = 'v'\ncommand = 'sleep 0.5; mkdir /data/begun && sync && {change}; echo serves; sleep 99'
+            [server.b]\nmounts.'/v'.volume = 'v'\ncommand = 'echo text >/v/old; sleep 99'"
+        );
+        let ran = run(&project(&[("c.toml", &cluster)]), "run c.toml --seeds 0..2 --jobs 1 --no-shrink");
+        assert_eq!(ran.exits(is_warned.into()).out.contains("untested-volume"), is_warned, "{change}");
+    }
+}
+
+#[test]
 fn a_sync_of_a_shared_volume_leaves_the_disk_of_the_node_unsynced() {
     let cluster = "faults = []\nsettle = '1s'\nrules.r = { fault = 'blackout', at = '1s', lasts = '1s' }
         [server.s]\ninstances = 4\nmounts.'/v'.volume = 'v'

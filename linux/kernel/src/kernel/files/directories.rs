@@ -122,6 +122,9 @@ impl FileCall<'_> {
         if self.files.is_on_disk(entries[0].0.directory) {
             self.files.names.change(changes.collect());
         } else {
+            // Of a rename, the new name counts.
+            let (target, inode) = entries.iter().find(|(_, inode)| inode.is_some()).unwrap_or(&entries[0]);
+            self.files.note_spared_entry(target, *inode);
             changes.for_each(|(entry, inode)| _ = self.files.names.set(&entry, inode));
             self.files.persist_for_writer(entries[0].0.directory, &WHOLE_FILE);
         }

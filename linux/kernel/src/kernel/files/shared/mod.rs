@@ -15,12 +15,14 @@ use super::leftovers::is_pid_file;
 use super::locks::LockTable;
 use super::mapped::MappedFile;
 use super::names::{ChangeStamp, EntryTable};
+use super::paths::PathTarget;
 use super::store::SharedContents;
 use super::{FileCall, InodeId, NodeFiles};
 use crate::kernel::CallStop::Refused;
 use crate::kernel::settings::container::{MountSource, SharedMount};
 use crate::kernel::{CallResult, CallStop};
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_languages::starts::is_runtime_cache;
 use seedfast_sim::BTreeMap;
 use std::cell::RefCell;
 use std::mem::swap;
@@ -75,6 +77,12 @@ pub(super) struct VolumeAccess {
     pub(super) has_woken_waiters: bool,
     /// The pid files that this node has created there.
     pub(super) pid_files: Vec<InodeId>,
+}
+
+/// Whether the loss of a file matters. That of a lock, a pid file or a runtime's cache does not.
+fn has_to_survive(path: &str) -> bool {
+    let is_lock = [".lock", "/lock", "/LOCK"].iter().any(|end| path.ends_with(end));
+    !(is_lock || is_pid_file(path.as_bytes()) || is_runtime_cache(path))
 }
 
 impl NodeFiles {
@@ -134,6 +142,19 @@ impl NodeFiles {
             if matches!(self.inode(inode).kind, InodeKind::File) {
                 self.store.edit(inode, &mut self.names.clock).make_durable(bytes);
             }
+        }
+    }
+
+    /// Notes that an entry is about to refer to `inode`, or to be removed, if no power loss can undo that.
+    pub(super) fn note_spared_entry(&mut self, target: &PathTarget, inode: Option<InodeId>) {
+        let is_file = |inode| matches!(self.inode(inode).kind, InodeKind::File);
+        if is_shared(target.directory)
+            && self.store.writer_of(target.directory).is_none()
+            && inode.or(target.inode).is_some_and(is_file)
+            && self.names.path_of_entry(&target.entry()).is_some_and(|path| has_to_survive(&path))
+        {
+            // A removed file has no path to report.
+            self.store.spared.insert(without_mount(inode.unwrap_or(target.directory)));
         }
     }
 
@@ -241,12 +262,9 @@ impl FileCall<'_> {
         if let Some(before) = shared.state.commits.remove(&node) {
             names.commit_journal(before);
         }
-        // Locks and pid files hold nothing that has to survive.
-        let with_data = store.spared.iter().filter(|inode| store.length(**inode) > 0);
-        let mut paths = with_data.filter_map(|inode| names.path_of(names.with_mount(*inode)));
+        let mut paths = store.spared.iter().filter_map(|inode| names.path_of(names.with_mount(*inode)));
         if remains.spared_file.is_none() {
-            remains.spared_file =
-                paths.find(|path| !is_pid_file(path.as_bytes()) && !path.ends_with(".lock"));
+            remains.spared_file = paths.find(|path| has_to_survive(path));
         }
     }
 

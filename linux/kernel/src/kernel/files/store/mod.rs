@@ -47,7 +47,7 @@ pub(in crate::kernel) struct FileStore {
     node: u8,
     /// The writers of the shared volumes that have one, by the positions of their mounts.
     pub(super) writers: BTreeMap<usize, u8>,
-    /// The files that this node has changed in the other shared volumes.
+    /// The files that this node has changed in the other shared volumes, and the directories of those that it has removed.
     pub(super) spared: BTreeSet<InodeId>,
     setup: DiskSetup,
     flusher: Flusher,
