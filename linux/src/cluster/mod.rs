@@ -52,8 +52,6 @@ pub(crate) struct ProgramSpec {
     pub(crate) lifecycle: spec::lifecycle::LifecycleSpec,
     /// Whether its first failure is a violation.
     pub(crate) runs_once: bool,
-    /// Whether its last argument is a script that has to stop at a failed command.
-    pub(crate) has_inline_script: bool,
 }
 
 /// What prepares the disk of a program.
@@ -279,7 +277,6 @@ impl Cluster {
             ready: None,
             lifecycle: Default::default(),
             runs_once: false,
-            has_inline_script: false,
         });
         self.changed()
     }

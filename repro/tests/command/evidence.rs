@@ -261,8 +261,12 @@ fn an_inline_script_of_a_test_or_a_judge_stops_at_the_line_that_fails() {
             "trap 'echo done' EXIT\nis() {\n  test $1 = a\n}\nis a\nis b\ntrue",
             "line 6 of its script failed: is b",
         ),
+        ("echo logged in\ntest a = b\ntrue", "line 2 of its script failed: test a = b"),
+        ("trap 'echo done' 0\ntest a = b\ntrue", "line 2 of its script failed: test a = b"),
+        ("trap 'exit $?' EXIT\ntest a = b\ntrue", "line 2 of its script failed: test a = b"),
+        ("trap - EXIT\ntest a = b\ntrue", "it runs with `sh -e`"),
     ] {
-        for table in ["test.it", "judge.it"] {
+        for table in ["test.it", "judge.it", "after_heal.it"] {
             run(table, script).exits(1).prints(line).prints("`|| true`");
         }
     }
@@ -294,9 +298,26 @@ then test $((1 << 3)) = 8
 fi"#;
     run("test.it", syntax).exits(0);
     run("test.it", &format!("{syntax}\nfalse\ntrue")).exits(1).prints("line 27 of");
-    run("after_heal.it", "false; true").exits(0);
+    run("test.it", "trap 'kill $child' EXIT\nsleep 0.1 & child=$!\nwait").exits(0);
+    run("client.it", "false; true").exits(0);
     scratch.put("it.sh", "#!/bin/sh\nfalse\ntrue\n");
     run("test.it", "./it.sh").exits(0);
+}
+
+#[test]
+fn a_script_stops_however_its_shell_is_called() {
+    let scratch = Scratch::new("evidence-shells");
+    scratch.put("it.sh", "test \"$2\" = 'false; true'\n");
+    for (command, expected) in [
+        ("['sh', '-c', 'false; true']", "it"),
+        ("['/bin/sh', '-uc', 'test $1 = b; true', 'name', 'a']", "it"),
+        ("\"bash -c 'false; true'\"", "it"),
+        ("\"timeout 9 bash --norc -o pipefail -c 'false | cat; true'\"", "it"),
+        ("['sh', 'it.sh', '-c', 'false; true']", ""),
+    ] {
+        let cluster = format!("faults = []\ntest.it = {{ command = {command}, files = ['it.sh'] }}");
+        assert_eq!(result(&scratch, &cluster), expected, "{command}");
+    }
 }
 
 #[test]

@@ -60,6 +60,8 @@ struct FailedExits {
     is_setup_broken: bool,
     /// The line in which the inline script has failed.
     script_line: Option<usize>,
+    /// The status of the latest failed exit.
+    status: Option<i32>,
 }
 
 /// The panics that a program has declared.
@@ -253,6 +255,7 @@ impl ProgramWatch {
         if end == SUCCESS || self.program.is_suite {
             return Vec::new();
         }
+        self.failures.status = if let KernelNotice::Exited(status) = end { Some(status) } else { None };
         if runs_once {
             let what = end.to_string();
             let mut tests = self.output.failed_tests(&FailureRecord::new(name, &what));
@@ -262,9 +265,7 @@ impl ProgramWatch {
                 if failure.identity.error.is_empty() && end != KernelNotice::Exited(1) {
                     failure.identity.rule = what;
                 }
-                if let (Some(script), KernelNotice::Exited(status)) = (&self.script, end) {
-                    name_failed_line(failure, script, self.failures.script_line, status);
-                }
+                self.add_failed_line(failure);
             }
             return tests;
         }
@@ -301,6 +302,12 @@ impl ProgramWatch {
         Vec::new()
     }
 
+    fn add_failed_line(&self, failure: &mut FailureRecord) {
+        if let (Some(script), Some(status)) = (&self.script, self.failures.status) {
+            name_failed_line(failure, script, self.failures.script_line, status);
+        }
+    }
+
     /// Counts a failure if the program has declared it, and returns whether it has.
     pub(super) fn accept_declared(&mut self, failure: &FailureRecord) -> bool {
         let is_declared =
@@ -315,6 +322,7 @@ impl ProgramWatch {
         let identity = &mut failure.identity;
         if identity.invariant == "crash loop" {
             self.output.last_error(self.program.role.is_in_boot()).add_to(failure);
+            self.add_failed_line(failure);
         } else if identity.invariant == "crash" {
             let is_bare_abort = identity.rule == "SIGABRT" && identity.error.is_empty();
             let error = if is_bare_abort {
@@ -343,6 +351,7 @@ impl ProgramWatch {
         }
         if let Some(end) = self.failures.first.as_ref().filter(|_| self.program.is_executable) {
             hang.what += &format!("; it {end}, and was started again, unlike a [test]");
+            self.add_failed_line(&mut hang);
             hang.lines
                 .extend(self.failures.first_line.clone().map(|text| QuotedLine { node: self.node, text }));
         }

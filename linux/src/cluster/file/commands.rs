@@ -24,11 +24,6 @@ fn split(text: &str) -> Option<Vec<String>> {
     shell_words::split(text).filter(|words| !words.first().is_some_and(needs_shell))
 }
 
-/// Whether a command is a text that runs under a shell.
-pub(super) fn is_script(entry: TomlEntry<'_>) -> bool {
-    entry.value.as_str().is_some_and(|text| split(text).is_none())
-}
-
 pub(super) fn words_of(entry: TomlEntry<'_>) -> ParseResult<Vec<String>> {
     let words = entry.elements().into_iter().map(TomlEntry::word).collect::<ParseResult<Vec<_>>>()?;
     Ok(entry

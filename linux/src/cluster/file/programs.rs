@@ -1,6 +1,6 @@
 //! The tables `[server.NAME]`, `[client.NAME]`, `[test.NAME]`, `[after_heal.NAME]` and `[judge.NAME]`.
 
-use super::commands::{ParsedCommand, is_script};
+use super::commands::ParsedCommand;
 use super::files::PlacedFiles;
 use super::keys::keys_of;
 use super::values::{Mistake, ParseResult, TomlEntry};
@@ -58,9 +58,6 @@ pub(super) fn add_all(
             program.fields(&example, &keys(role))?;
             add(cluster, program, role, source)?
         };
-        if table.key == "test" || role == ProgramRole::Judge {
-            cluster.last().has_inline_script = program.get("command").is_some_and(is_script);
-        }
         cluster = super::lifecycle::apply(cluster, program, &programs, source)?;
         cluster.check_names().map_err(|why| program.mistake(why))?;
     }
