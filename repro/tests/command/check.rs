@@ -155,7 +155,9 @@ fn the_concatenated_logs_of_two_clients_get_a_warning() {
 fn only_a_model_with_real_time_needs_invocations() {
     let scratch = Scratch::new("check-completions");
     let path = scratch.put("history", "0 :ok :txn [[:append :k 1]]\n1 :ok :txn [[:r :k [1]]]");
-    seedfast(&["check", &path, "-m", "serializable"]).exits(0);
+    for model in ["serializable", "strong-session-serializable", "strong-session-snapshot-isolation"] {
+        seedfast(&["check", &path, "-m", model]).exits(0);
+    }
     seedfast(&["check", &path, "-m", "strict-serializable"])
         .exits(1)
         .prints("--allow-warning no-invocations");

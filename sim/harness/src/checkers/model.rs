@@ -188,9 +188,10 @@ impl ConsistencyModel {
     /// Whether its verdict can depend on the order in which the entries of different processes stand.
     #[doc(hidden)]
     pub fn needs_real_time(self) -> bool {
-        !(self.is_causal()
-            || matches!(self, Self::UniqueIds | Self::Echo)
-            || super::transactions::ignores_order(self))
+        if self.kind() == HistoryKind::Transactions {
+            return super::transactions::needs_real_time(self);
+        }
+        !self.is_causal() && !matches!(self, Self::UniqueIds | Self::Echo)
     }
 
     /// Returns the functions that its operations may have. For a set, the first one inserts.

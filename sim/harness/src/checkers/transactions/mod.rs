@@ -60,9 +60,9 @@ struct Isolation {
     order: Basis,
 }
 
-/// Whether the verdict of a model of transactions depends on their data alone, and not on their order.
-pub(super) fn ignores_order(model: ConsistencyModel) -> bool {
-    model == ConsistencyModel::LongFork || Isolation::of(model).order == Basis::Data
+/// Whether the verdict of a model of transactions depends on their order in real time.
+pub(super) fn needs_real_time(model: ConsistencyModel) -> bool {
+    model != ConsistencyModel::LongFork && Isolation::of(model).order == Basis::Realtime
 }
 
 impl Isolation {
