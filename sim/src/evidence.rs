@@ -19,6 +19,7 @@
 //! assert_eq!(sum.warnings().count(), 0);
 //! ```
 
+use crate::FailureIdentity;
 use crate::costs::{CostEvidence, SizeEvidence, SizedItem};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,7 +37,7 @@ pub struct Evidence {
     #[serde(skip_serializing_if = "is_default")]
     allowed: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
-    excused: BTreeSet<String>,
+    excused: BTreeSet<FailureIdentity>,
     #[serde(skip_serializing_if = "is_default")]
     untested: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
@@ -224,13 +225,13 @@ impl Evidence {
         &self.allowed
     }
 
-    /// Records that a failure of this invariant occurred in the run, and was excused.
-    pub fn excuse(&mut self, invariant: &str) {
-        self.excused.insert(invariant.to_owned());
+    /// Records that a failure occurred in the run, and was excused. The parts of it that are not known are empty.
+    pub fn excuse(&mut self, failure: FailureIdentity) {
+        self.excused.insert(failure);
     }
 
-    /// Returns the invariants with an [excused](Self::excuse) failure. A sum does not keep them.
-    pub fn excused(&self) -> &BTreeSet<String> {
+    /// Returns the [excused](Self::excuse) failures. A sum does not keep them.
+    pub fn excused(&self) -> &BTreeSet<FailureIdentity> {
         &self.excused
     }
 

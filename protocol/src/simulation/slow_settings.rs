@@ -266,7 +266,9 @@ impl SlowSettings {
     }
 
     pub(super) fn evidence(&self, evidence: &mut Evidence) {
-        self.excused.iter().for_each(|judge| evidence.excuse(judge));
+        for judge in &self.excused {
+            evidence.excuse(FailureIdentity { invariant: judge.clone(), ..FailureIdentity::default() });
+        }
         for name in &self.responsible {
             let value = self.outlying[name].deployed;
             let text = format!(

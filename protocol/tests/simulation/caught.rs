@@ -91,6 +91,17 @@ fn an_allowed_one_is_a_note_that_changes_neither_the_verdict_nor_the_trace() {
 }
 
 #[test]
+fn allowing_a_caught_panic_does_not_fix_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    command(runners(asserts), "run --jobs 1 --no-shrink --seeds 0..1 --out", out, 1);
+    let line = format!("fixed {out}/tasks-0.repro --jobs 1 --variations 2 --rate 1/2 --out");
+    let text = command(runners(asserts).allow_caught_panics(), &line, out, 2);
+    assert!(text.contains("now excused"), "{text}");
+    command(runners(|_| ()).allow_caught_panics(), &line, out, 0);
+}
+
+#[test]
 fn the_report_of_a_later_symptom_shows_the_panic_and_keeps_its_kind() {
     let is_fine = |nodes: &[&TaskRunner]| nodes.iter().all(|node| !node.has_failed || node.ticks < 25);
     let text = report(runners(asserts).allow_caught_panics().invariant("tasks run", is_fine), 1);

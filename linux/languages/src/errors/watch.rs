@@ -86,8 +86,8 @@ pub struct RuntimeErrors {
     excused_at: Option<u64>,
     /// Whether the node's disk has been damaged or lost, which no call reports.
     pub has_damage: bool,
-    /// The number of processes that an exception has ended.
-    pub uncaught: u64,
+    /// The message of each exception that has ended a process, and was no crash.
+    pub uncaught: Vec<String>,
     /// The first of those exceptions that no failed call or fault of the disk preceded.
     pub first_uncaught: Option<String>,
     /// The first of the others.
@@ -241,7 +241,7 @@ impl RuntimeErrors {
         if is_crash && !exit.allows_crashes {
             return Some(message);
         }
-        self.uncaught += 1;
+        self.uncaught.push(message.clone());
         let first = if is_excused { &mut self.first_excused } else { &mut self.first_uncaught };
         first.get_or_insert(message);
         None

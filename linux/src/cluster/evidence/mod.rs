@@ -1,6 +1,7 @@
 //! What a run shows about its programs and its faults, beside what the judges examined (`docs/simulating/evidence.md`).
 
 mod connections;
+mod excused;
 mod faults;
 mod output;
 mod program;

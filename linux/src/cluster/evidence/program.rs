@@ -1,5 +1,6 @@
 //! Follows the program of one node through its lines: how it ends, and whether it has done any work.
 
+use super::excused::ExcusedErrors;
 use super::output::OutputTail;
 use crate::cluster::ProgramSpec;
 use crate::cluster::plan::strict_tests::name_failed_line;
@@ -33,7 +34,7 @@ pub(super) struct WatchedProgram {
     pub(super) is_suite: bool,
     pub(super) runs_once: bool,
     pub(super) is_executable: bool,
-    allows_panics: bool,
+    pub(super) allows_panics: bool,
     /// Whether a rule may kill it.
     is_exposed: bool,
 }
@@ -93,6 +94,7 @@ pub(super) struct ProgramWatch {
     pub(super) work: Option<Range<Nanos>>,
     failures: FailedExits,
     declared: DeclaredPanics,
+    excused: ExcusedErrors,
     runner: RunnerResults,
     http: HttpResults,
     /// The first line about a command that does not exist.
@@ -142,6 +144,7 @@ impl ProgramWatch {
             work: None,
             failures: FailedExits::default(),
             declared: DeclaredPanics { kinds: declared_panics, ..DeclaredPanics::default() },
+            excused: ExcusedErrors::default(),
             runner: RunnerResults::default(),
             http: HttpResults::default(),
             missing: None,
@@ -198,6 +201,7 @@ impl ProgramWatch {
                 self.http.is_server_failing = false;
             }
             KernelNotice::Started | KernelNotice::SetupStarted => {
+                self.excused.add_uncaught(errors, &self.output);
                 self.output.clear();
                 self.declared.is_recent = false;
                 self.http.is_server_failing = false;
@@ -278,16 +282,18 @@ impl ProgramWatch {
         if role == ProgramRole::Client
             && is_executable
             && !allows_panics
-            && !has_cause
             && let Some(line) = self.output.failed_assertion()
         {
-            let mut failure = failed(
-                "assertion",
-                &format!("{end} after {line:?}"),
-                self.output.error_of(line).unwrap_or_default(),
-            );
-            failure.lines.push(QuotedLine { node: self.node, text: line.to_owned() });
-            return vec![failure];
+            if !has_cause {
+                let mut failure = failed(
+                    "assertion",
+                    &format!("{end} after {line:?}"),
+                    self.output.error_of(line).unwrap_or_default(),
+                );
+                failure.lines.push(QuotedLine { node: self.node, text: line.to_owned() });
+                return vec![failure];
+            }
+            self.excused.add(line, &self.output);
         }
         self.failures.count += 1;
         if self.failures.first.is_none() {
@@ -312,8 +318,11 @@ impl ProgramWatch {
     pub(super) fn accept_declared(&mut self, failure: &FailureRecord) -> bool {
         let is_declared =
             panic_kind(&failure.identity).is_some_and(|kind| self.declared.kinds.contains(&kind));
-        self.declared.count += u64::from(is_declared);
-        self.declared.is_recent |= is_declared;
+        if is_declared {
+            self.declared.count += 1;
+            self.declared.is_recent = true;
+            self.excused.declared.insert(failure.identity.clone());
+        }
         is_declared
     }
 
@@ -370,7 +379,7 @@ impl ProgramWatch {
             ("passed tests", self.runner.passed),
             ("failed exits", self.failures.count),
             ("intended panics", self.declared.count),
-            ("uncaught exceptions", errors.uncaught),
+            ("uncaught exceptions", errors.uncaught.len() as u64),
             ("HTTP successes", self.http.successes),
             ("HTTP errors", self.http.errors),
         ] {
@@ -407,8 +416,11 @@ impl ProgramWatch {
         self.program.allows_panics || self.program.is_suite || self.runner.summary.is_some()
     }
 
-    /// Adds a note if an exception has ended a process right after a failed call.
+    /// Reports the errors that were excused, with a note if an exception has ended a process right after a failed call.
     pub(super) fn note_excused(&self, errors: &RuntimeErrors, evidence: &mut Evidence) {
+        let mut excused = self.excused.clone();
+        excused.add_uncaught(errors, &self.output);
+        excused.report(self.program, evidence);
         if let Some(message) = errors.first_excused.as_ref().filter(|_| !self.expects_exceptions()) {
             let text = format!("exited after a failed call or a disk fault, which is no failure: {message}");
             add_note(evidence, &self.subject(), &text);

@@ -4,8 +4,9 @@ use super::lines::add_line;
 use seedfast_boundary::{NodeId, one_line};
 use seedfast_campaign::{CAUGHT_PANIC_LEVEL, add_note};
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{FailureRecord, with_caught_panic};
-use std::cell::{Cell, OnceCell};
+use seedfast_sim::{FailureIdentity, FailureRecord, with_caught_panic};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeSet;
 
 /// The caught panics of one run.
 #[derive(Default)]
@@ -14,6 +15,7 @@ pub(in crate::simulation) struct CaughtPanics {
     pub(in crate::simulation) are_failures: Cell<bool>,
     /// The first of those that did not fail it, with its node.
     first: OnceCell<String>,
+    excused: RefCell<BTreeSet<FailureIdentity>>,
 }
 
 impl CaughtPanics {
@@ -38,6 +40,7 @@ impl CaughtPanics {
         add_line(format!("{CAUGHT_PANIC_LEVEL} caught in {}", panic.what));
         if !is_failure {
             self.first.get_or_init(|| one_line(&panic.what));
+            self.excused.borrow_mut().insert(panic.identity);
             return None;
         }
         panic.remark =
@@ -54,6 +57,7 @@ impl CaughtPanics {
     }
 
     pub(super) fn evidence(&self, evidence: &mut Evidence) {
+        self.excused.borrow().iter().for_each(|panic| evidence.excuse(panic.clone()));
         if let Some(what) = self.first.get() {
             add_note(evidence, "caught panic", what).count("seeds", 1);
         }

@@ -131,6 +131,17 @@ impl FailureKind {
             || (self.name.contains("***") && mask_within_names(&name) == mask_within_names(&self.name))
     }
 
+    /// Whether a failure of which only some parts are known may be of this kind.
+    pub(crate) fn may_include(&self, partial: &FailureIdentity) -> bool {
+        let FailureIdentity { invariant, program, error, .. } = masked(partial);
+        let has_error = self.name.contains(&template(&error));
+        invariant == self.invariant
+            && match &self.coarse {
+                Some(known) => known.error.is_empty() || has_error,
+                None => self.name.contains(&program) && has_error,
+            }
+    }
+
     /// Whether any failure of a run is of this kind.
     pub(crate) fn is_in(&self, outcome: &Outcome) -> bool {
         records(outcome).iter().any(|record| self.includes(record))

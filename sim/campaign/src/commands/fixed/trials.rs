@@ -5,7 +5,7 @@ use crate::base::progress::Meter;
 use crate::base::text::{Console, count};
 use crate::base::user_error::UserError;
 use crate::run::executor::EXHAUSTED;
-use crate::run::failure_kind::FailureKind;
+use crate::run::failure_kind::{FailureKind, is_panic_kind};
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
 use crate::store::other_failures::OtherFailures;
@@ -26,7 +26,7 @@ pub(super) struct StageCounts {
     pub(super) known_kind: Option<String>,
     /// A run with an excused failure is no evidence either.
     pub(super) excused: u64,
-    /// Number of those in which the excused failure was one of the same invariant.
+    /// Number of those in which the excused failure may be the one that should be gone.
     pub(super) excused_same: u64,
     pub(super) refused: u64,
     /// What the judges examined in the runs that held or were excused.
@@ -173,9 +173,12 @@ impl FixTrials<'_, '_> {
             }
         } else {
             let excused = outcome.evidence.excused();
-            counts.held += u64::from(excused.is_empty());
-            counts.excused += u64::from(!excused.is_empty());
-            counts.excused_same += u64::from(excused.contains(self.kind.invariant.as_str()));
+            let has_same = excused.iter().any(|failure| self.kind.may_include(failure));
+            // A correct server may exit in most runs. Those go on and are judged in full, unlike a run that stalls.
+            let is_excused = has_same || excused.iter().any(|failure| !is_panic_kind(&failure.invariant));
+            counts.held += u64::from(!is_excused);
+            counts.excused += u64::from(is_excused);
+            counts.excused_same += u64::from(has_same);
             outcome.evidence.set_seed(case.seed);
             counts.examined.merge(&outcome.evidence);
         }

@@ -84,7 +84,7 @@ impl FixEvidence {
         kind.filter(|_| self.nearby.known >= self.nearby.held)
     }
 
-    /// Whether the runs with the failure's trigger still violate its invariant, and are only excused.
+    /// Whether the runs with the failure's trigger still have it, and it is only excused.
     fn is_only_excused(&self) -> bool {
         let excused = self.bundle.excused_same + self.nearby.excused_same;
         excused > 0 && excused >= self.bundle.held + self.nearby.held
@@ -165,8 +165,8 @@ impl FixEvidence {
             );
             (FixVerdict::Undecided, reason)
         } else if self.is_only_excused() {
-            let reason = "the bundle or its variations still have such a failure, which is now excused; `replay` of the \
-                bundle has a note that says why";
+            let reason = "the bundle or its variations still have such a failure, which is now excused by a \
+                declaration, or by the cause that `replay` of the bundle notes";
             (FixVerdict::Undecided, reason.to_owned())
         } else if let Some(place) = &self.lost_trigger {
             let reason = format!(
