@@ -41,3 +41,23 @@ fn an_excused_assertion_is_no_fix_unless_it_is_another_one() {
         in_directory(&scratch, FIXED).exits(0);
     }
 }
+
+#[test]
+fn removing_the_judge_or_the_test_is_no_fix() {
+    let scratch = Scratch::new("fix-removed");
+    let cluster = |output: &str, rest: &str| {
+        let server = format!("server.db.command = \"sh -c 'echo {output}; exec sleep 99'\"");
+        scratch.put("c.toml", format!("{CALM}{server}\njudges.other.never = 'zzz'\n{rest}"));
+    };
+    for (failing, passing) in [
+        ("judges.one.never = 'lost'", "judges.one.never = 'lost'"),
+        ("test.one.command = 'false'", "test.one.command = 'true'"),
+    ] {
+        cluster("lost", failing);
+        in_directory(&scratch, RUN).exits(1).prints("BROKEN");
+        cluster("lost", &passing.replace("one", "two").replace("lost", "gone"));
+        in_directory(&scratch, FIXED).exits(2).prints("`one` is no longer checked");
+        cluster("kept", passing);
+        in_directory(&scratch, FIXED).exits(0);
+    }
+}

@@ -18,6 +18,7 @@ use crate::store::machine::MachineRecord;
 use crate::store::recorded::RecordedEvents;
 use crate::store::scenario_files;
 use crate::store::written_plan::{self, WrittenPlan};
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{FailureIdentity, FailureRecord, Outcome, Plan, Scenario};
 use serde::de::DeserializeOwned;
@@ -110,6 +111,9 @@ pub struct SavedVerdict {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub failure: Option<FailureIdentity>,
+    /// Whether the invariant is a judge or a test, which an edit can remove. Formats before 9 do not record that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_judge: bool,
 }
 
 impl SavedVerdict {
@@ -126,8 +130,15 @@ impl SavedVerdict {
             trace_hash: hash(outcome.trace_hash),
             events: outcome.events,
             failure: detailed.map(|record| failure_kind::masked(&record.identity)),
+            has_judge: broken.is_some_and(|broken| has_judge(&outcome.evidence, &broken.violation.invariant)),
         }
     }
+}
+
+/// Whether a judge, a test or a suite with this name has reported what it examined.
+pub(crate) fn has_judge(evidence: &Evidence, invariant: &str) -> bool {
+    let subjects = [invariant.to_owned(), format!("test {invariant}"), format!("suite {invariant}")];
+    subjects.iter().any(|subject| evidence.subjects().contains_key(subject))
 }
 
 /// Everything except the plan, in an order that is useful to readers.

@@ -295,6 +295,12 @@ impl FixCheck<'_> {
         trials.stage("fresh seeds", seeds, &until, &|number| Some(self.drawn(evidence.first_seed + number)))
     }
 
+    /// Whether the judge that failed is gone, in which case it raises no warning either.
+    fn lacks_judge(&self, kind: &FailureKind, examined: &Evidence) -> bool {
+        self.bundle.verdict.as_ref().is_some_and(|verdict| verdict.has_judge)
+            && !bundle::has_judge(examined, &kind.invariant)
+    }
+
     /// Prints the verdict and returns its exit code. `found` is the bundle of the run that decided against the fix.
     fn report(
         &self,
@@ -311,6 +317,7 @@ impl FixCheck<'_> {
         let items: Vec<_> =
             ReviewItem::all_of(self.scenario.name(), &examined, &known, Strictness::Strict).collect();
         let (verdict, reason) = match evidence.verdict() {
+            (FixVerdict::Fixed, _) if self.lacks_judge(kind, &examined) => without_judge(kind),
             (FixVerdict::Fixed, _) if items.iter().any(|item| item.known.is_none()) => (
                 FixVerdict::Undecided,
                 "faults now cause an item to review; mark it as known if it is intended".to_owned(),
@@ -373,6 +380,14 @@ fn has_refutable_warning(evidence: &Evidence) -> bool {
     evidence
         .warnings()
         .any(|warning| WarningClass::of(warning.subject, warning.kind) != WarningClass::Observed)
+}
+
+fn without_judge(kind: &FailureKind) -> (FixVerdict, String) {
+    let name = &kind.invariant;
+    (
+        FixVerdict::Undecided,
+        format!("the judge or test `{name}` is no longer checked; restore it under that name"),
+    )
 }
 
 /// Returns the reason for which warnings leave a fix undecided.

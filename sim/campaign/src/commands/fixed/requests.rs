@@ -1,7 +1,7 @@
 //! `fixed` for a fault at a request. It tries every fault at every request of the affected tests, so it needs no statistics.
 
 use super::verdict::FixVerdict;
-use super::{FixCheck, doubt_of, violation};
+use super::{FixCheck, doubt_of, violation, without_judge};
 use crate::base::hint::ReplayHint;
 use crate::base::progress::Meter;
 use crate::base::text::{Console, Paint, abbreviated, count, grouped};
@@ -140,6 +140,7 @@ impl FixCheck<'_> {
         });
         let needs_repeats = identity.is_some_and(|identity| identity.rule == NO_RECOVERY);
         let (verdict, reason) = match evidence.verdict(&*again, &bundle.plan, needs_repeats) {
+            (FixVerdict::Fixed, _) if self.lacks_judge(kind, &evidence.examined) => without_judge(kind),
             (FixVerdict::Fixed, _) if !warnings.is_empty() => (FixVerdict::Undecided, doubt_of(&warnings)),
             other => other,
         };
