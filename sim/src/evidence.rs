@@ -37,6 +37,8 @@ pub struct Evidence {
     #[serde(skip_serializing_if = "is_default")]
     allowed: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
+    has_allow_list: bool,
+    #[serde(skip_serializing_if = "is_default")]
     excused: BTreeSet<FailureIdentity>,
     #[serde(skip_serializing_if = "is_default")]
     untested: Option<String>,
@@ -225,6 +227,18 @@ impl Evidence {
         &self.allowed
     }
 
+    /// Records that a cluster file accepts warnings with a list, to which no further line of TOML can add.
+    #[doc(hidden)]
+    pub fn set_allow_list(&mut self) {
+        self.has_allow_list = true;
+    }
+
+    /// Returns the accepted warnings if they are [a list](Self::set_allow_list).
+    #[doc(hidden)]
+    pub fn allow_list(&self) -> Option<&[String]> {
+        self.has_allow_list.then_some(self.allowed.as_slice())
+    }
+
     /// Records that a failure occurred in the run, and was excused. The parts of it that are not known are empty.
     pub fn excuse(&mut self, failure: FailureIdentity) {
         self.excused.insert(failure);
@@ -248,6 +262,7 @@ impl Evidence {
     /// Adds the evidence of other runs.
     pub fn merge(&mut self, other: &Evidence) {
         self.strict |= other.strict;
+        self.has_allow_list |= other.has_allow_list;
         if self.allowed < other.allowed {
             self.allowed.clone_from(&other.allowed);
         }

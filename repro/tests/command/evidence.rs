@@ -230,6 +230,27 @@ fn a_warning_that_few_seeds_can_have_by_chance_waits_for_strict_or_merge() {
 }
 
 #[test]
+fn the_lines_that_accept_warnings_add_up() {
+    let scratch = Scratch::new("evidence-lines");
+    let run = |cluster: &str| {
+        scratch.put("c.toml", cluster);
+        let json = in_directory(&scratch, &format!("{RUN} --seeds 0..1 --json")).json();
+        let lines = json["warnings"].as_array().unwrap().iter().map(|warning| &warning["allow_line"]);
+        Vec::from_iter(lines.map(|line| line.as_str().unwrap().to_owned()))
+    };
+    let cluster =
+        "faults = []\nserver.db.command = 'sleep 99'\njudges.a.unique = 'x '\njudges.b.unique = 'y '";
+    let [first, second] = <[String; 2]>::try_from(run(cluster)).unwrap();
+    assert_eq!(run(&format!("{first}\n{cluster}")), [second.as_str()]);
+    assert_eq!(run(&format!("{first}\n{second}\n{cluster}")), [""; 0]);
+    assert_eq!(run(&format!("{}\n{cluster}", first.replace("true", "false"))), [first, second]);
+    assert_eq!(
+        run(&format!("allow_warnings = ['a: no-match']\n{cluster}")),
+        [r#"allow_warnings = ["a: no-match", "b: no-match"]  # replaces that key"#]
+    );
+}
+
+#[test]
 fn a_campaign_without_a_seed_is_doubtful() {
     let scratch = Scratch::new("evidence-no-seeds");
     in_directory(&scratch, "run toy --for 1ns --out o --junit j.xml").exits(1).prints("DOUBTFUL  0 seeds");

@@ -13,6 +13,8 @@ pub const FAULTS: &str = "faults";
 pub struct WarningPolicy {
     /// Whether every warning fails the campaign, also one that few seeds can have by chance.
     pub is_strict: bool,
+    /// Whether a cluster file has `allow_warnings` as a list, and not as a table.
+    pub has_allow_list: bool,
     /// The warnings that are left out, each as `KIND` or `SUBJECT: KIND`.
     pub allowed: Vec<&'static str>,
 }
@@ -24,6 +26,9 @@ impl WarningPolicy {
             evidence.make_strict();
         }
         evidence.accept(&self.allowed);
+        if self.has_allow_list {
+            evidence.set_allow_list();
+        }
     }
 
     /// Applies the policy to the warning about known failures, which only a campaign can raise.

@@ -179,9 +179,7 @@ fn apply(cluster: Cluster, entry: TomlEntry<'_>, source: &mut ScenarioSource) ->
         "strict_loopback" => cluster.strict_loopback(),
         "allow_panics" => cluster.allow_panics(),
         "strict" => cluster.strict(),
-        "allow_warnings" => {
-            elements.try_fold(cluster, |cluster, warning| Ok(cluster.allow_warning(kept(warning.text()?))))?
-        }
+        "allow_warnings" => allow_warnings(cluster, entry)?,
         "durable_boot" => cluster.durable_boot(entry.is_on()?),
         "file_system" => cluster.file_system(entry.choice(&FILE_SYSTEMS)?),
         "disk_size" => cluster.disk_size(entry.size()? as u64),
@@ -258,6 +256,21 @@ fn known(cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {
         KnownFailures::check(entry.key, pattern).map_err(|why| element.mistake(why))?;
         Ok(cluster.known(entry.key, pattern))
     })
+}
+
+fn allow_warnings(mut cluster: Cluster, entry: TomlEntry<'_>) -> ParseResult<Cluster> {
+    if entry.value.as_table().is_none() {
+        cluster.warnings.has_allow_list = true;
+        let mut warnings = entry.elements().into_iter();
+        return warnings
+            .try_fold(cluster, |cluster, warning| Ok(cluster.allow_warning(kept(warning.text()?))));
+    }
+    for warning in entry.entries("allow_warnings.\"SUBJECT: KIND\" = true")? {
+        if warning.is_on()? {
+            cluster = cluster.allow_warning(kept(warning.key));
+        }
+    }
+    Ok(cluster)
 }
 
 fn declare_panics(mut cluster: Cluster, program: TomlEntry<'_>) -> ParseResult<Cluster> {

@@ -25,8 +25,8 @@ pub(crate) struct ScenarioWarning<'a> {
     pub(crate) warning: EvidenceWarning<'a>,
     /// Whether it makes the result doubtful.
     pub(crate) counts: bool,
-    /// The warnings that the scenario accepts already.
-    accepted: &'a [String],
+    /// The warnings that its cluster file accepts already, if that has them as a list.
+    allow_list: Option<&'a [String]>,
 }
 
 impl<'a> ScenarioWarning<'a> {
@@ -44,7 +44,7 @@ impl<'a> ScenarioWarning<'a> {
                 scenario,
                 warning,
                 counts: WarningClass::of(warning.subject, warning.kind).counts(evidence, strictness),
-                accepted,
+                allow_list: evidence.allow_list(),
             })
             .collect();
         all.shared_sort_by_key(|warning| !warning.counts);
@@ -65,10 +65,12 @@ impl<'a> ScenarioWarning<'a> {
             if !is_toml {
                 return format!(".allow_warning(\"{}\")", escape(&entry));
             }
+            let Some(list) = self.allow_list else {
+                return format!("allow_warnings.\"{}\" = true  # above the first table", escape(&entry));
+            };
             // TOML forbids a second line with this key.
-            let entries: Vec<_> = self.accepted.iter().chain([&entry]).map(|entry| escape(entry)).collect();
-            let place = if self.accepted.is_empty() { "above the first table" } else { "replaces that key" };
-            format!("allow_warnings = [\"{}\"]  # {place}", entries.join("\", \""))
+            let entries: Vec<_> = list.iter().chain([&entry]).map(|entry| escape(entry)).collect();
+            format!("allow_warnings = [\"{}\"]  # replaces that key", entries.join("\", \""))
         }))
     }
 
