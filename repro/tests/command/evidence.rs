@@ -256,6 +256,11 @@ fn a_campaign_without_a_seed_is_doubtful() {
     in_directory(&scratch, "run toy --for 1ns --out o --junit j.xml").exits(1).prints("DOUBTFUL  0 seeds");
     assert!(read_text(scratch.file("j.xml")).contains("<failure message=\"campaign: no new seed ran"));
     assert_eq!(in_directory(&scratch, "merge o --json").exits(1).json()["warnings"][0]["kind"], "no-seeds");
+
+    scratch.put("c.toml", "allow_warnings = 'no-seeds'\nfaults = []\ntest.t.command = 'true'");
+    let fresh = "run c.toml -j1 --fresh --seeds 1 --out fresh";
+    in_directory(&scratch, fresh).exits(0);
+    in_directory(&scratch, &format!("{fresh} --resume")).exits(1).prints("no new seed ran");
 }
 
 #[test]

@@ -38,7 +38,8 @@ impl<'a> ScenarioWarning<'a> {
             .warnings()
             .filter(|warning| warning.kind != TO_REVIEW)
             .filter(|warning| {
-                !accepted.iter().any(|entry| names_warning(entry, warning.subject, warning.kind))
+                warning.kind == NO_SEEDS
+                    || !accepted.iter().any(|entry| names_warning(entry, warning.subject, warning.kind))
             })
             .map(|warning| ScenarioWarning {
                 scenario,
