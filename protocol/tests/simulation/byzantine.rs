@@ -203,7 +203,10 @@ fn judges_ignore_a_node_that_its_own_lies_corrupt() {
         let endings = [ChoirEnding::Continues, ChoirEnding::Panics, ChoirEnding::Invalid(NodeId(200))];
         ChoirMessage::Corrupt(endings[liar.random.below(3) as usize])
     };
-    let protocol = with_all_judges(honest_choir().byzantine(NodeLimit::AtMost(1), corrupts));
+    // Only corrupt nodes take steps and log, so judges that ignore them have nothing to examine.
+    let protocol = with_all_judges(honest_choir().byzantine(NodeLimit::AtMost(1), corrupts))
+        .allow_warning("no-steps")
+        .allow_warning("no-output");
     for percent in [0, 100] {
         let (report, _) = campaign(protocol.clone().full_stack_percent(percent), "--seeds 0..40", 0);
         assert!(report.contains("The real transport believes its members"), "{report}");
@@ -217,7 +220,7 @@ fn a_function_that_panics_or_changes_nothing_is_a_warning() {
         campaign(honest_choir().byzantine(NodeLimit::Minority, |truth, _| truth), "--seeds 0..10", 0);
     assert!(report.contains("no node has sent a lie"), "{report}");
     let panics = honest_choir().byzantine(NodeLimit::Minority, |_, _| panic!("no such message"));
-    let (report, _) = campaign(panics, "--seeds 0..10", 0);
+    let (report, _) = campaign(panics, "--seeds 0..10", 1);
     assert!(report.contains("its function has panicked") && report.contains("no such message"), "{report}");
 }
 

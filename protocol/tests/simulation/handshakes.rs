@@ -49,6 +49,7 @@ fn greeters() -> Protocol<NoClients<Greeter>> {
     Protocol::without_clients("greeters", 2, |_| Greeter::default())
         .faults(&[FaultFamily::Messages, FaultFamily::Partitions])
         .full_stack_percent(0)
+        .allow_warning("no-judges")
 }
 
 fn judged() -> Protocol<NoClients<Greeter>> {

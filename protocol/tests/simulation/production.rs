@@ -54,6 +54,7 @@ impl<M: Wire> TypedService for Ticker<M> {
 fn ticker<M: Wire>(tick: Tick<M>) -> Protocol<Ticker<M>> {
     Protocol::new("ticker", 2, move |_| Ticker { tick, ticks: 0, turns: 0, received: BTreeSet::new() })
         .faults(&[])
+        .allow_warning("no-judges")
 }
 
 fn report(scenario: impl Scenario + 'static, flags: &str, code: u8) -> String {
@@ -191,6 +192,7 @@ fn seeds_draw_the_deployed_value_and_set_pins_one() {
             Ticker::<()> { tick: |_, _| (), ticks: 0, turns: 0, received: BTreeSet::new() }
         })
         .setting("batch", 1024, 1..=16)
+        .allow_warning("no-judges")
     };
     assert!((10..40).contains(&violations(&limited(), 100).count()));
     assert!(report(limited(), "--seeds 0..30", 1).contains("the batch is 1024"));

@@ -39,6 +39,7 @@ fn unlucky(has_bug: bool, extra_draws: usize) -> Protocol<UnluckyNode> {
     })
     .setting("mode", 0, 0..=19)
     .faults(&[])
+    .allow_warning("no-judges")
 }
 
 /// Runs a test again in an empty directory, where regressions affect no other test. Returns true in that run.

@@ -240,7 +240,7 @@ fn the_rule_is_part_of_the_kind() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().to_str().unwrap();
     let known = |bug| election(bug).known("it is being fixed", "Election (votes once in a term)");
-    command(known(ElectionBug::ForgetsVote), "run --seeds 0..20 --out", out, 0);
+    command(known(ElectionBug::ForgetsVote).allow_warning("mostly-known"), "run --seeds 0..20 --out", out, 0);
     let report = command(known(ElectionBug::LeadsAlone), "run --seeds 0..20 --no-shrink --out", out, 1);
     assert!(report.contains("Election (leads with a majority)"), "{report}");
 }
