@@ -166,6 +166,7 @@ fn an_ordinary_value_of_env_leaves_the_cluster_file_in_the_bundle() {
         ("REQUEST_ID", "550e8400-e29b-41d4-a716-446655440000"),
         ("ACCESS_TOKEN_EXPIRE_MINUTES", "1440"),
         ("MAX_KEYS", "1000000"),
+        ("PASSWORD_MIN", "1000"),
         ("AUTH", "disabled"),
         ("AUTH_ADDR", "login-0:8080"),
         ("TLS_KEY", "/etc/tls/server.key"),

@@ -94,9 +94,10 @@ pub(crate) fn add(name: Option<&str>, value: &str) {
 ///
 /// Unlike a `.env` file, a scenario mostly sets options, so `MAX_KEYS=1000` and `JAVA_OPTS=-XX:+UseSerialGC` stay readable.
 pub fn conceal_variable(program: &str, name: &str, value: &str) {
-    for line in value.lines().map(str::trim).filter(|line| !line.contains(SECRET_PLACEHOLDER)) {
+    let may_be_secret = |line: &&str| !line.contains(SECRET_PLACEHOLDER) && !names::is_bound(name, line);
+    for line in value.lines().map(str::trim).filter(may_be_secret) {
         let mut found = of_parameter(name, line);
-        if is_secret_name(name) && !names::is_file_path(line) && !names::is_quantity(name, line) {
+        if is_secret_name(name) && !names::is_file_path(line) && !names::is_short_number(line) {
             found.push(line);
         }
         if !names::is_descriptive_name(name) && !names::is_identifier_name(name) {
@@ -116,7 +117,7 @@ pub fn conceal_variable(program: &str, name: &str, value: &str) {
 
 /// Adds an entry of a list that may be one of passwords, unless it is a short number, an address or a path.
 pub(crate) fn add_entry(entry: &str, secrecy: Secrecy) {
-    if !names::is_quantity("", entry) && entry.parse::<IpAddr>().is_err() && !names::is_file_path(entry) {
+    if !names::is_short_number(entry) && entry.parse::<IpAddr>().is_err() && !names::is_file_path(entry) {
         add_value(entry, secrecy);
     }
 }

@@ -106,10 +106,15 @@ pub(super) fn is_identifier_name(name: &str) -> bool {
     words_of(name).last().is_some_and(|last| is_among(last, IDENTIFIER_LAST_WORDS))
 }
 
-/// Whether a value is a short number, or a bound such as `MAX_KEYS=1000000`.
-pub(super) fn is_quantity(name: &str, value: &str) -> bool {
-    let is_bound = words_of(name).iter().any(|word| is_among(word, "limit max min"));
-    value.bytes().all(|byte| byte.is_ascii_digit()) && (value.len() <= LONGEST_QUANTITY || is_bound)
+/// Whether a value is a number as short as a port or a size.
+pub(super) fn is_short_number(value: &str) -> bool {
+    value.len() <= LONGEST_QUANTITY && value.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Whether a setting is a bound, such as `MAX_KEYS=1000000` or `PASSWORD_MIN=1000`.
+pub(super) fn is_bound(name: &str, value: &str) -> bool {
+    value.bytes().all(|byte| byte.is_ascii_digit())
+        && words_of(name).iter().any(|word| is_among(word, "limit max min"))
 }
 
 /// Whether a value is the path of a file, or a list of such paths.
