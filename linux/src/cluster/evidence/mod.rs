@@ -25,6 +25,8 @@ use std::rc::Rc;
 /// Clients are too short if, in over a third of the seeds, they work for less than one part in this number of the time
 /// of the faults. Most seeds draw one fault early enough for such a part.
 const SHORTEST_WORK: u64 = 50;
+/// The time from which a client without requests is taken to set the length of the run.
+const SHORTEST_WAIT: Nanos = 1_000_000_000;
 
 impl Cluster {
     /// Makes every warning fail a campaign, also one that few seeds can have by chance, such as that of a rule that injected nothing.
@@ -247,14 +249,18 @@ impl ClusterWatch {
         }
         // Servers may load each other, but then something has to judge them. A function can do that with its assertions.
         let is_load = |node: &ProgramWatch| node.is_client() || is_judged || !node.program.is_executable;
-        // So can an executable, whose failed assertion is a crash. A client that only waits shows that the user means that.
-        let has_client = self.nodes.iter().any(ProgramWatch::is_client);
+        // So can an executable, whose failed assertion is a crash. A client that only waits shows that the user means that,
+        // unlike one that ends at once without a request.
+        let has_waiting_client = self.nodes.iter().any(|node| {
+            node.program.role == ProgramRole::Client
+                && node.work.as_ref().is_some_and(|work| work.end - work.start >= SHORTEST_WAIT)
+        });
         if has_listener {
             let has_load = nodes().any(|(node, kernel)| {
                 let network = kernel.network_use();
                 node.program.runs_once
                     || (is_load(node) && network.last_at.is_some())
-                    || (has_client && network.has_contact)
+                    || (has_waiting_client && network.has_contact)
             });
             evidence.of("clients").expect("no-requests", has_load, || {
                 Doubt::new("none sent anything to a server", "add a client or a test that uses the servers")
