@@ -59,7 +59,11 @@ impl RequestEvidence {
         let census = again.census();
         // A suite that runs as a whole may have had failing tests beside the finding.
         let has_failed_before = |test: &str| {
-            stored.workload.keys().any(|key| matches!(key, PlanKey::LeftOut(failed) if failed.name == test))
+            // A plan has the alias of a test whose name is masked: that name, and a position.
+            let is_alias = |name: &str| {
+                test.contains("***") && name.rsplit_once(" #").is_some_and(|(masked, _)| masked == test)
+            };
+            stored.workload.keys().any(|key| matches!(key, PlanKey::LeftOut(failed) if failed.name == test || is_alias(&failed.name)))
         };
         let all = count(again.schedules(), "schedule");
         if self.same.is_some() {
