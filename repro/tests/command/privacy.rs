@@ -166,6 +166,7 @@ fn an_ordinary_value_of_env_leaves_the_cluster_file_in_the_bundle() {
         ("REQUEST_ID", "550e8400-e29b-41d4-a716-446655440000"),
         ("ACCESS_TOKEN_EXPIRE_MINUTES", "1440"),
         ("MAX_KEYS", "1000000"),
+        ("KEY", "counter"),
         ("PASSWORD_MIN", "1000"),
         ("AUTH", "disabled"),
         ("AUTH_ADDR", "login-0:8080"),
@@ -245,6 +246,11 @@ fn a_secret_in_the_name_of_a_junit_test_is_in_no_plan() {
         let bundle = read_text(scratch.file(BUNDLE));
         assert!(bundle.contains(alias), "{bundle}");
         run(&scratch, &format!("replay {BUNDLE}")).exits(0).prints("1 passed test").prints("the same trace");
+
+        // The failing test is a finding of `explore`, with a bundle and a case in the report.
+        let line = "explore c.toml --out seedfast-failures --junit seedfast-failures/j.xml";
+        assert_no_secret(&scratch, run(&scratch, line).exits(1));
+        assert!(read_text(scratch.file("seedfast-failures/j.xml")).contains("rejects ***"));
     }
 }
 

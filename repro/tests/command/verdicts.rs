@@ -465,7 +465,7 @@ fn a_kept_missing_timeout_fails_until_it_is_fixed_or_known() {
 }
 
 #[test]
-fn an_exit_is_known_by_its_request_or_as_any_exit_and_neither_covers_a_signal() {
+fn an_exit_is_known_by_its_request_or_as_any_exit_which_covers_no_signal() {
     let scratch = plain("verdicts-kept-exit", UNITTEST);
     let tests = "import app, unittest\nclass A(unittest.TestCase):\n    def test_0(self): app.die()\n";
     scratch.put("test_app.py", tests);

@@ -177,7 +177,9 @@ fn add_secrets(path: &Path, text: &str, secrecy: Secrecy, may_be_list: bool) {
         passwords.for_each(|password| secrets::add_value(password, secrecy));
     }
     let is_plain_text = path.extension().is_none() || is_among(path.extension(), LIST_EXTENSIONS);
-    if may_be_list && is_plain_text && !text.starts_with("#!") {
+    // With a umask of 077 these lists of packages are closed too, and their words are in many errors.
+    let is_of_pip = name.starts_with("requirements") || name.starts_with("constraints");
+    if may_be_list && is_plain_text && !is_of_pip && !text.starts_with("#!") {
         add_list(&words, is_secret_name(&name), secrecy);
     }
     text.lines().for_each(|line| secrets::add_settings(line.trim(), secrecy));
