@@ -18,7 +18,8 @@ use std::io::{self, Read, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Its value is the number of the entry point, because a test may check several scenarios.
+/// Its value is the number of the entry point, because a test may check several scenarios, and the path of the executable,
+/// because the programs that a test starts inherit it.
 const VARIABLE: &str = "SEEDFAST_INTERNAL_ENTRY_POINT";
 /// Separates the reply from what the test runner and the nodes have printed.
 const MARK: &[u8] = b"\n\0seedfast: the hash and the trace follow\n";
@@ -49,11 +50,11 @@ impl EntryPoint {
         arguments: Option<Vec<OsString>>,
     ) -> Option<Self> {
         let number = arguments.is_some().then(|| ENTRIES.replace(ENTRIES.get() + 1) + 1);
-        let Ok(requested) = std::env::var(VARIABLE) else {
+        let Some(requested) = requested_entry_point() else {
             ARGUMENTS.set(arguments);
             return Some(EntryPoint(()));
         };
-        if number.is_some_and(|number| number.to_string() == requested) {
+        if number == Some(requested) {
             std::process::exit(if reply(scenarios).is_some() { 0 } else { 2 });
         }
         None
@@ -64,6 +65,16 @@ impl Drop for EntryPoint {
     fn drop(&mut self) {
         ARGUMENTS.take();
     }
+}
+
+/// Returns the number of the entry point if this is a new process.
+fn requested_entry_point() -> Option<u32> {
+    let value = std::env::var(VARIABLE).ok()?;
+    let (number, executable) = value.split_once(' ')?;
+    number
+        .parse()
+        .ok()
+        .filter(|_| std::env::current_exe().is_ok_and(|own| own.to_string_lossy() == executable))
 }
 
 /// Does the work of the new process.
@@ -129,8 +140,9 @@ impl NewProcess {
             watchdog: self.watchdog,
         };
         let request = serde_json::to_vec(&request).ok()?;
-        let mut command = Command::new(std::env::current_exe().ok()?);
-        command.args(&self.arguments).env(VARIABLE, self.entry_point.to_string());
+        let executable = std::env::current_exe().ok()?;
+        let mut command = Command::new(&executable);
+        command.args(&self.arguments).env(VARIABLE, format!("{} {}", self.entry_point, executable.display()));
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
         let mut input = child.stdin.take().expect("it is piped");
