@@ -27,5 +27,5 @@ fn the_simulator_takes_its_allocator_to_the_processes_of_executables() -> impl S
     let script = "head -c 2000000 /dev/zero | wc -c";
     let cluster =
         Cluster::new().programs("a", 1, allocate).client_executables("b", 1, "sh").args(["-c", script]);
-    cluster.at_end("the pipeline ran", |log| log.contains("2000000"))
+    cluster.allow_warning("faults: short-clients").at_end("the pipeline ran", |log| log.contains("2000000"))
 }

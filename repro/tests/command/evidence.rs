@@ -202,7 +202,7 @@ fn the_printed_line_accepts_its_warning_and_no_other() {
         let ran = in_directory(&scratch, &format!("{RUN} --seeds 0..1")).exits(1);
         let lines: Vec<_> = ran.out.lines().filter_map(|line| line.strip_prefix("  if intended  ")).collect();
         assert_eq!(lines.len(), remaining, "{}", ran.out);
-        line = lines[0].to_owned();
+        line = format!("{line}\n{}", lines[0]);
     }
     scratch.put("c.toml", format!("{line}\n{text}"));
     in_directory(&scratch, &format!("{RUN} --seeds 0..1 --strict")).exits(0).prints("HELD");
