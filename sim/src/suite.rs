@@ -145,13 +145,20 @@ pub struct TestExecution {
     pub exception: ProgramError,
     /// Where that error comes from.
     pub origin: ErrorOrigin,
+    /// How its runner has ended.
+    pub runner: RunnerEnd,
+    /// The errors with their causes, and the end of what the test printed or logged. It quotes no source code, if the
+    /// runner can omit that.
+    pub output: String,
+}
+
+/// How the runner of a test has ended, if it has failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunnerEnd {
     /// Whether a runner that is known only by its reports has exited with an error, and not by a signal, without writing any.
     pub lacks_report: bool,
     /// The signal that has killed the runner, if any.
     pub signal: Option<i32>,
-    /// The errors with their causes, and the end of what the test printed or logged. It quotes no source code, if the
-    /// runner can omit that.
-    pub output: String,
 }
 
 /// What a run of programs reports about its tests and its requests.

@@ -409,7 +409,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "mirrors a stored format, field by field",
     ),
     (
-        "Cluster Config Disk ProgramSpec ProtocolDefinition ReplayArgs SimulationSpec TortureSettings TestCluster",
+        "CheckArgs Cluster Config Disk ProgramSpec ProtocolDefinition ReplayArgs SimulationSpec TortureSettings TestCluster",
         "independent settings, which users set by name",
     ),
     (

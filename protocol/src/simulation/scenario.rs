@@ -289,7 +289,7 @@ impl ProtocolPlanner<'_> {
             is_searched: plan.seed_kind().is_some(),
             tolerates_lasting_faults: spec.assumptions.lasting.is_some(),
             untested: self.untested(),
-            recovery: phases.recovery + TIMEOUTS_PER_RECOVERY * phases.patience,
+            recovery: phases.recovery + TIMEOUTS_PER_RECOVERY * phases.control.patience,
             judges_only_stalls: spec.pins.is_patient,
             time_scale: TimeScale::of_plan(plan),
             extension: extension(&phases),

@@ -33,7 +33,7 @@ use std::rc::Rc;
 /// Returns the step by which a run is extended while its clients or its judges are not done.
 pub(super) fn extension(phases: &RunPhases) -> Duration {
     // A control run may wait for days.
-    Duration::from_millis(100).max(Duration::from_nanos(phases.final_wait / 8))
+    Duration::from_millis(100).max(Duration::from_nanos(phases.control.final_wait / 8))
 }
 
 pub(super) struct ProtocolScene {

@@ -8,8 +8,8 @@ use super::files::InodeId;
 use super::settings::container::{FileOwner, NodeContainer, NodeUser};
 use super::settings::{DiskSetup, ReadinessRules};
 use super::{
-    ClusterSettings, FileSettings, Kernel, NodeLifecycle, NodeSetup, ProgramRole, SharedVolumes,
-    SupervisionRules,
+    ClusterSettings, FailureTolerance, FileSettings, Kernel, NodeLifecycle, NodeSetup, ProgramRole,
+    SharedVolumes, SupervisionRules,
 };
 use crate::platform::results::try_lasting_result;
 use crate::platform::{Launch, ProgramMain, job_status, machine_files};
@@ -123,7 +123,7 @@ impl CompilerKernel {
                     ..Default::default()
                 },
                 // A module that crashes the compiler must end only its child.
-                allows_panics: true,
+                tolerance: FailureTolerance { allows_panics: true, ..FailureTolerance::default() },
                 ..SupervisionRules::default()
             },
             ..ClusterSettings::default()

@@ -32,7 +32,7 @@ impl Kernel {
         let message = String::from_utf8_lossy(self.caller.bytes(message[0], message[1])?).into_owned();
         let path = String::from_utf8_lossy(self.caller.bytes(path[0], path[1])?).into_owned();
         let text = format!("{message} ({path}:{line})");
-        if self.cluster.supervision.allows_panics {
+        if self.cluster.supervision.tolerance.allows_panics {
             self.notice(format_args!("panicked: {text}"));
             return Ok(0);
         }
@@ -71,7 +71,7 @@ impl Kernel {
             (pseudo::REAL_CLOCK, _) => {
                 (Violation::NONDETERMINISM, "the real clock was read through the vDSO")
             }
-            (_, libc::SIGABRT) if self.cluster.supervision.allows_panics => {
+            (_, libc::SIGABRT) if self.cluster.supervision.tolerance.allows_panics => {
                 return self.kill(KillCause::Abort);
             }
             (_, signal) => ("crash", crash_cause(signal)),

@@ -29,7 +29,7 @@ pub struct DrivenProgram<'a>(&'a mut Kernel);
 impl Kernel {
     /// Whether the crash of an executable only ends its process.
     pub(super) fn allows_crashes(&self) -> bool {
-        self.cluster.supervision.allows_panics
+        self.cluster.supervision.tolerance.allows_panics
             || self.driver.as_ref().is_some_and(|driver| driver.judges_crashes())
     }
 

@@ -74,8 +74,8 @@ pub use progress::ClusterProgress;
 pub use seedfast_languages::ProgramStart;
 pub use seedfast_sim::VIOLATION;
 pub use settings::{
-    ClusterSettings, FileSettings, NetworkSettings, NodeLifecycle, NodeSetup, ProgramRole, ReadySign,
-    SupervisionPolicy, SupervisionRules,
+    ClusterSettings, FailureTolerance, FileSettings, NetworkSettings, NodeLifecycle, NodeSetup, ProgramRole,
+    ReadySign, SupervisionPolicy, SupervisionRules,
 };
 pub use supervisor::ProgramEvent;
 

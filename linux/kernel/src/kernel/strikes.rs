@@ -94,8 +94,8 @@ impl Kernel {
         board.failing_syncs.borrow_mut().clear();
         self.network.disarm_reset();
         self.slowness = None;
-        self.supervisor.crash = None;
-        self.supervisor.next_crash = None;
+        self.supervisor.crashes.current = None;
+        self.supervisor.crashes.next = None;
         self.end_timed_stop();
     }
 }

@@ -52,14 +52,21 @@ pub(super) struct Supervisor {
     pub(super) drive_at: Option<u64>,
     /// When a program that was asked to terminate is killed.
     pub(super) kill_at: Option<u64>,
-    /// The crash that awaits the running program, and the one for its next start.
-    pub(super) crash: Option<AimedCrash>,
-    pub(super) next_crash: Option<AimedCrash>,
+    pub(super) crashes: AwaitedCrashes,
     /// When the warm-up ends, if this is the node's first incarnation.
     pub(super) warm_up_ends: u64,
     /// When to check again whether the audit is due.
     audit_at: Option<u64>,
     pub(super) failures: FailureCount,
+}
+
+/// The crashes that await a program.
+#[derive(Default)]
+pub(super) struct AwaitedCrashes {
+    /// The one for the running program.
+    pub(super) current: Option<AimedCrash>,
+    /// The one for its next start.
+    pub(super) next: Option<AimedCrash>,
 }
 
 impl Supervisor {
@@ -81,8 +88,11 @@ impl Kernel {
             0
         };
         self.discard_processes();
-        self.supervisor =
-            Supervisor { next_crash: self.supervisor.next_crash, warm_up_ends, ..Supervisor::default() };
+        self.supervisor = Supervisor {
+            crashes: AwaitedCrashes { current: None, next: self.supervisor.crashes.next },
+            warm_up_ends,
+            ..Supervisor::default()
+        };
         // A crash may have dropped the report of this node.
         self.console.failures.clear();
         self.sockets().reset_connections();
@@ -152,7 +162,7 @@ impl Kernel {
             self.violate("unsupported", &what);
         } else if let Some(launch) = self.setup.launch.clone() {
             (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
-            self.supervisor.crash = self.supervisor.next_crash.take();
+            self.supervisor.crashes.current = self.supervisor.crashes.next.take();
             let is_due = !self.files.is_prepared() && !self.supervisor.has_prepared;
             let preparation = self.setup.preparation.clone().filter(|_| is_due);
             self.supervisor.is_preparing = preparation.is_some();
@@ -218,12 +228,12 @@ impl Kernel {
         }
         let command = String::from_utf8_lossy(command);
         match fault.and_then(|fault| fault.program().cloned()) {
-            Some(ProgramFault::CrashInWrite(crash)) if crash.is_for_next_start => self.supervisor.next_crash = Some(crash),
+            Some(ProgramFault::CrashInWrite(crash)) if crash.is_for_next_start => self.supervisor.crashes.next = Some(crash),
             Some(ProgramFault::LastCrashPoint) => self.with_files(|call| call.pass_crash_point()),
             _ if !self.supervisor.is_running => {}
             Some(ProgramFault::Terminate) => self.signal_program(libc::SIGTERM),
             Some(ProgramFault::Signal { number }) => self.signal_program(number.into()),
-            Some(ProgramFault::CrashInWrite(crash)) => self.supervisor.crash = Some(crash),
+            Some(ProgramFault::CrashInWrite(crash)) => self.supervisor.crashes.current = Some(crash),
             _ => self.violate(
                 "schedule",
                 &format!("`{command}` is neither `signal NUMBER` nor `kill after COUNT` nor `power off after COUNT`"),
@@ -292,10 +302,10 @@ impl Kernel {
         }
         if was_preparing {
             // The start goes on with the program itself.
-            self.supervisor.next_crash = self.supervisor.next_crash.or(self.supervisor.crash);
+            self.supervisor.crashes.next = self.supervisor.crashes.next.or(self.supervisor.crashes.current);
         }
         let has_met_disk_error = self.files.has_met_disk_error();
-        let may_panic = self.cluster.supervision.allows_panics || self.supervisor.has_panicked;
+        let may_panic = self.cluster.supervision.tolerance.allows_panics || self.supervisor.has_panicked;
         self.end_program(status != 0 || was_asked);
         self.notice(KernelNotice::Exited(status));
         if !was_asked && !was_preparing {
@@ -348,7 +358,7 @@ impl Kernel {
 
     fn give_up(&mut self, status: i32) {
         self.supervisor.start_at = None;
-        if !self.cluster.supervision.allows_crash_loops {
+        if !self.cluster.supervision.tolerance.allows_crash_loops {
             let when =
                 if self.progress.recovery.is_healed.get() { " after all faults had ended" } else { "" };
             let what =
@@ -369,7 +379,7 @@ impl Kernel {
         let start_at = restarts.then_some(self.caller.now() + self.cluster.supervision.restart_delay);
         self.supervisor = Supervisor {
             start_at,
-            next_crash: self.supervisor.next_crash,
+            crashes: AwaitedCrashes { current: None, next: self.supervisor.crashes.next },
             warm_up_ends: self.supervisor.warm_up_ends,
             audit_at: self.supervisor.audit_at,
             failures: self.supervisor.failures,

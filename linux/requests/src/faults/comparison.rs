@@ -67,7 +67,7 @@ impl ControlRunner<'_> {
 
     pub(super) fn symptoms(&mut self, schedule: RequestSchedule) -> Result<Arc<RunSymptoms>, UserError> {
         let space = self.space;
-        space.symptoms.get(schedule, || {
+        space.runs.whole.get(schedule, || {
             let outcome = self.execute(&space.trial_of(schedule))?;
             Ok(Arc::new(RunSymptoms::of(&space.baselines[schedule.baseline], schedule, &outcome)))
         })
@@ -79,10 +79,11 @@ impl ControlRunner<'_> {
         let baseline = &space.baselines[schedule.baseline];
         // A run with repeats has the same verdict, unless a judge ended it first. Its later traffic may hide its remains.
         let whole = space
-            .symptoms
+            .runs
+            .whole
             .known(&schedule)
             .filter(|run| !run.breaks_cluster && !space.defers_repeat(schedule));
-        space.unrepeated.get(schedule, || match whole {
+        space.runs.unrepeated.get(schedule, || match whole {
             Some(run) => Ok(run),
             None => Ok(Arc::new(RunSymptoms::of(
                 baseline,
@@ -263,7 +264,8 @@ impl<'a> RunComparison<'a> {
     /// Whether the runner has exited without a report, at a request before the first whose loss a test reports.
     pub(super) fn exits_before_tests(&mut self) -> Result<bool, UserError> {
         // An exit that depends on the request having taken effect is a wrong result.
-        if !self.run.test.lacks_report || !self.control(self.schedule.request, LostRequest)?.test.lacks_report
+        if !self.run.test.runner.lacks_report
+            || !self.control(self.schedule.request, LostRequest)?.test.runner.lacks_report
         {
             return Ok(false);
         }

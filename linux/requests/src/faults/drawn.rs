@@ -305,7 +305,7 @@ impl<'a> ControlRunner<'a> {
         let baseline = &space.baselines[0];
         for schedule in self.schedules().filter(|schedule| schedule.fault == RequestFault::LostRequest) {
             let request = &baseline.requests[schedule.request];
-            let run = space.outages.get(schedule, || {
+            let run = space.runs.outages.get(schedule, || {
                 let mut trial =
                     space.trial_of(RequestSchedule { fault: RequestFault::HeldRequest(OUTAGE), ..schedule });
                 let fault = Fault::Isolate {

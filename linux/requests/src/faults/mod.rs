@@ -82,17 +82,22 @@ pub(crate) struct RequestSpace {
     schedules: Vec<RequestSchedule>,
     /// The fault of the finding for which the tests are explored again.
     former: Option<RequestDeviation>,
-    symptoms: RunCache<RequestSchedule, Arc<RunSymptoms>>,
-    /// The same runs without the repeats of their tests.
-    unrepeated: RunCache<RequestSchedule, Arc<RunSymptoms>>,
-    /// The runs in which the server is unreachable from a request on.
-    outages: RunCache<RequestSchedule, Arc<RunSymptoms>>,
+    runs: SymptomCaches,
     /// The stacks that send requests, by baseline and place.
     stacks: RunCache<(usize, RequestPlace), Vec<SourceFrame>>,
     /// The faults of the items to review, with their call sites.
     reviewed: RunCache<RequestSchedule, RequestDeviation>,
     /// The repeats of the test of each baseline, without a fault.
     repeatable: RunCache<usize, comparison::ControlRepeats>,
+}
+
+/// The symptoms of the runs so far.
+struct SymptomCaches {
+    whole: RunCache<RequestSchedule, Arc<RunSymptoms>>,
+    /// The same runs without the repeats of their tests.
+    unrepeated: RunCache<RequestSchedule, Arc<RunSymptoms>>,
+    /// The runs in which the server is unreachable from a request on.
+    outages: RunCache<RequestSchedule, Arc<RunSymptoms>>,
 }
 
 impl RequestSpace {
@@ -202,12 +207,12 @@ impl NumberedSchedules for RequestSpace {
             let baseline = &self.baselines[schedule.baseline];
             let symptoms_of = |outcome: &Outcome| Ok(Arc::new(RunSymptoms::of(baseline, schedule, outcome)));
             let mut runner = ControlRunner { space: self, world, before_run };
-            let cache = if self.defers_repeat(schedule) { &self.unrepeated } else { &self.symptoms };
+            let cache = if self.defers_repeat(schedule) { &self.runs.unrepeated } else { &self.runs.whole };
             let mut run = cache.get(schedule, || symptoms_of(outcome))?;
             if self.defers_repeat(schedule) && runner.needs_repeat(schedule, &run)? {
                 *trial = self.trial_of(schedule);
                 *outcome = runner.execute(trial)?;
-                run = self.symptoms.get(schedule, || symptoms_of(outcome))?;
+                run = self.runs.whole.get(schedule, || symptoms_of(outcome))?;
             }
             tally = RunComparison { runner, schedule, run }.conclude(number, trial, outcome)?;
             // The replay that confirms a finding then also shows that no checkpoint has changed it.

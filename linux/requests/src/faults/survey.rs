@@ -3,7 +3,7 @@
 use super::blame::headline;
 use super::remains::BaselineRemains;
 use super::traffic::{self, SeenRequest};
-use super::{RequestSpace, RunCache, order};
+use super::{RequestSpace, RunCache, SymptomCaches, order};
 use crate::wire::sessions::explain_failed_test;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_campaign::user_error::UserError;
@@ -225,9 +225,7 @@ pub(super) fn number(
         failed,
         schedules,
         former: None,
-        symptoms: RunCache::new(),
-        unrepeated: RunCache::new(),
-        outages: RunCache::new(),
+        runs: SymptomCaches { whole: RunCache::new(), unrepeated: RunCache::new(), outages: RunCache::new() },
         stacks: RunCache::new(),
         reviewed: RunCache::new(),
         repeatable: RunCache::new(),

@@ -88,7 +88,7 @@ pub(super) struct ProgramWatch {
     node: u8,
     pub(super) program: WatchedProgram,
     phase: ProgramPhase,
-    lines: u64,
+    pub(super) printed: PrintedSigns,
     pub(super) output: OutputTail,
     /// The true times of its first start and of the end of its work.
     pub(super) work: Option<Range<Nanos>>,
@@ -97,11 +97,17 @@ pub(super) struct ProgramWatch {
     excused: ExcusedErrors,
     runner: RunnerResults,
     http: HttpResults,
+    /// Its inline script, if that stops at a failed command.
+    pub(super) script: Option<String>,
+}
+
+/// What the lines of a program show, apart from its failures.
+#[derive(Default)]
+pub(super) struct PrintedSigns {
+    lines: u64,
     /// The first line about a command that does not exist.
     missing: Option<String>,
     pub(super) unflushed: Option<String>,
-    /// Its inline script, if that stops at a failed command.
-    pub(super) script: Option<String>,
 }
 
 /// Whether a shell, `timeout`, `env` or Python reports that it cannot start a command.
@@ -139,7 +145,7 @@ impl ProgramWatch {
                 is_exposed: has_rules && spec.role == ProgramRole::Client && !spec.runs_once,
             },
             phase: ProgramPhase::Main,
-            lines: 0,
+            printed: PrintedSigns::default(),
             output: OutputTail::default(),
             work: None,
             failures: FailedExits::default(),
@@ -147,8 +153,6 @@ impl ProgramWatch {
             excused: ExcusedErrors::default(),
             runner: RunnerResults::default(),
             http: HttpResults::default(),
-            missing: None,
-            unflushed: None,
             script: None,
         }
     }
@@ -170,11 +174,11 @@ impl ProgramWatch {
     }
 
     pub(super) fn line(&mut self, at: Nanos, line: &str) {
-        self.lines += 1;
+        self.printed.lines += 1;
         self.output.push(at, line, self.program.runs_once);
         if self.program.is_executable {
-            if self.missing.is_none() && is_missing_command(line) {
-                self.missing = Some(line.to_owned());
+            if self.printed.missing.is_none() && is_missing_command(line) {
+                self.printed.missing = Some(line.to_owned());
             }
             if self.program.role != ProgramRole::Server && !self.program.is_suite {
                 self.runner.line(line);
@@ -368,7 +372,7 @@ impl ProgramWatch {
     }
 
     pub(super) fn report(&self, errors: &RuntimeErrors, to: &mut SubjectEvidence) {
-        to.count("lines", self.lines);
+        to.count("lines", self.printed.lines);
         for (label, number) in [
             (
                 "passed runs",
@@ -472,13 +476,13 @@ impl ProgramWatch {
         );
         warn(
             "missing-command",
-            self.missing.as_ref(),
+            self.printed.missing.as_ref(),
             "a command was not found",
             "install it, or add it to `files`, `machine_paths` or `PATH`",
         );
         warn(
             "buffered",
-            self.unflushed.as_ref(),
+            self.printed.unflushed.as_ref(),
             "a line for the judges stayed in its buffer, so that none has read it",
             "flush each line: `stdbuf -oL` for C, `$| = 1` in Perl, `$stdout.sync = true` in Ruby",
         );

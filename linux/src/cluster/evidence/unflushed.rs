@@ -32,7 +32,7 @@ impl ClusterWatch {
                 self.reads_all_lines || text.contains(MARKER) || reads_line(&self.judges, &line(text))
             };
             let forbidden = unflushed.all.iter().find(|text| forbids_line(&self.judges, &line(text)));
-            node.unflushed = forbidden.or(unflushed.overdue.iter().find(is_read)).cloned();
+            node.printed.unflushed = forbidden.or(unflushed.overdue.iter().find(is_read)).cloned();
         }
     }
 }

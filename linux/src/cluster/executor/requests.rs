@@ -144,7 +144,7 @@ impl Cluster {
             failure.identity = deviation.identity(&test.test.suite, FAULT_AT_REQUEST, &names);
             // A crash that has a line, such as a panic of Go, is the failure of one test.
             if deviation.label.groups_exits && test.ending == TestEnding::Crashed && test.line.is_empty() {
-                failure.identity.program = match test.signal {
+                failure.identity.program = match test.runner.signal {
                     // A line that accepts intended exits must not cover a segmentation fault.
                     Some(signal) => format!("the runner is killed by {}", signal_name(signal)),
                     None => "the runner exits".to_owned(),

@@ -22,7 +22,8 @@ use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::judging::JUDGE_PATHS;
 use crate::kernel::settings::switches::SwitchPlan;
 use crate::kernel::{
-    ClusterProgress, ClusterSettings, FileSettings, NodeSetup, ProgramRole, SupervisionRules,
+    ClusterProgress, ClusterSettings, FailureTolerance, FileSettings, NodeSetup, ProgramRole,
+    SupervisionRules,
 };
 use crate::platform::{FileContents, Launch, ProgramMain};
 use seedfast_campaign::is_panic_kind;
@@ -320,11 +321,13 @@ impl Cluster {
                 // No longer than a drawn delay, and short enough for a crash loop to show before the run ends.
                 longest_backoff: (1_000 * MILLI).min(self.recovery_time() / 8),
                 overtime: variant.overtime,
-                allows_panics: self.allows_panics,
-                tolerates_panics_until: plan.get(&PlanKey::ToleratesPanicsUntil).unwrap_or_default(),
+                tolerance: FailureTolerance {
+                    allows_panics: self.allows_panics,
+                    tolerates_panics_until: plan.get(&PlanKey::ToleratesPanicsUntil).unwrap_or_default(),
+                    allows_crash_loops: self.outer.is_some(),
+                },
                 checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
                 watches_buffers: self.has_line_readers(),
-                allows_crash_loops: self.outer.is_some(),
                 growth: self.growth,
             },
             starts: variant.starts,

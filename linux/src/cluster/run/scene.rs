@@ -339,7 +339,7 @@ impl Scene for ProgramScene {
     }
 
     fn needs_time_of_turns(&self) -> bool {
-        self.settings.supervision.tolerates_panics_until > 0
+        self.settings.supervision.tolerance.tolerates_panics_until > 0
     }
 
     fn before_turn(&mut self, at: Instant) {

@@ -10,7 +10,7 @@ use seedfast_languages::suites::messages::{HookMessage, ListedTest, RunnerVerdic
 use seedfast_languages::suites::{
     HOOKS_DIRECTORY, RunnerHooks, binary_message, crash, is_go_suite, is_method, started_subtest,
 };
-use seedfast_sim::{Nanos, ProgramError, RepeatMode, SuiteTest, TestEnding, TestExecution};
+use seedfast_sim::{Nanos, ProgramError, RepeatMode, RunnerEnd, SuiteTest, TestEnding, TestExecution};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -464,10 +464,15 @@ impl SuiteDriver {
             statement: verdict.statement,
             exception: verdict.exception.or(stray).unwrap_or_default(),
             origin: verdict.origin,
-            lacks_report: self.spec.junit.is_some()
-                && state.test.reports.is_empty()
-                && state.status.is_some_and(|status| status != 0 && !SIGNAL_STATUSES.contains(&status)),
-            signal: state.status.filter(|status| SIGNAL_STATUSES.contains(status)).map(|status| status - 128),
+            runner: RunnerEnd {
+                lacks_report: self.spec.junit.is_some()
+                    && state.test.reports.is_empty()
+                    && state.status.is_some_and(|status| status != 0 && !SIGNAL_STATUSES.contains(&status)),
+                signal: state
+                    .status
+                    .filter(|status| SIGNAL_STATUSES.contains(status))
+                    .map(|status| status - 128),
+            },
             output: output.to_owned(),
         };
         EndedTest { statement: execution.statement.clone(), execution }

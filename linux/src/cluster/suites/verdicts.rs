@@ -50,7 +50,7 @@ pub(super) fn clipped(line: &str) -> String {
 pub(super) fn last_lines(execution: &TestExecution) -> Vec<String> {
     let mut lines = Vec::from_iter(execution.output.lines().map(str::to_owned));
     // A runner that cannot start may print its error before a long stack.
-    if execution.lacks_report && lines.len() > QUOTED_LINES {
+    if execution.runner.lacks_report && lines.len() > QUOTED_LINES {
         lines.splice(QUOTED_LINES / 2 - 1..lines.len() - QUOTED_LINES / 2, ["..".to_owned()]);
     }
     lines[lines.len().saturating_sub(QUOTED_LINES)..].to_vec()

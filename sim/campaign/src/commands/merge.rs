@@ -57,7 +57,7 @@ pub(crate) fn merge(
     let mut merged = add_up(scenarios, parts(&options.directories)?)?;
     merged.conclusion.saved = bundles(&merged);
     add_reports(&mut merged, console);
-    let is_complete = merged.conclusion.missing.is_empty();
+    let is_complete = merged.conclusion.missing.names.is_empty();
     let is_lacking = merged.conclusion.has_held() && !is_complete && !options.partial;
     let has_shards = merged.parts.iter().any(|part| part.kept.span().shard != Shard::WHOLE);
     let has_seeds = merged.conclusion.findings.total.seeds > 0;
@@ -74,7 +74,7 @@ pub(crate) fn merge(
     if !has_seeds {
         merged.conclusion.warn_of_no_seeds("allow the parts more time with --for");
     }
-    merged.conclusion.is_lacking = is_lacking;
+    merged.conclusion.missing.is_lacking = is_lacking;
     let conclusion = &merged.conclusion;
     let code = if is_lacking { 2 } else { conclusion.exit_code() };
     if options.json {
@@ -84,7 +84,7 @@ pub(crate) fn merge(
         let text = report::text(conclusion, options.ci.verbose, console.paint());
         console.print(&format!("{}\n{}\n\n{text}", identity::banner(), opening(&merged)))?;
     }
-    let absent = if code == 2 && !options.partial { conclusion.missing.as_slice() } else { &[] };
+    let absent = if code == 2 && !options.partial { conclusion.missing.names.as_slice() } else { &[] };
     let first = &merged.parts[0].kept;
     let seeds =
         FinishedSeeds { scenarios: first.scenarios.clone(), span: first.span(), count: first.sums.seeds };
@@ -105,7 +105,7 @@ fn json_fields(merged: &Merged, exit_code: u8) -> Value {
     json!({
         "exit_code": exit_code,
         "work_seconds": merged.work.as_secs_f64(),
-        "missing": merged.conclusion.missing,
+        "missing": merged.conclusion.missing.names,
         "parts": merged.parts.iter().map(|part| {
             let (kept, span) = (&part.kept, part.kept.span());
             json!({
@@ -250,7 +250,7 @@ fn add_up(scenarios: &[&'static dyn Scenario], parts: Vec<CampaignPart>) -> Resu
         missing.extend(coverage.uncounted().filter(|_| conclusion.has_held()));
         conclusion.coverage = Some(coverage);
     }
-    conclusion.missing = missing;
+    conclusion.missing.names = missing;
     Ok(Merged { conclusion, work, parts })
 }
 

@@ -219,8 +219,8 @@ pub(crate) fn conduct(
     bundles.update(&conclusion.findings.signatures, || interrupt::received().is_none());
     conclusion.saved.clone_from(&bundles.saved);
     drop(saving);
-    conclusion.missing.clone_from(&missing);
-    conclusion.is_lacking = !missing.is_empty();
+    conclusion.missing.names.clone_from(&missing);
+    conclusion.missing.is_lacking = !missing.is_empty();
     if has_reader || !options.no_shrink {
         let budget = if options.no_shrink { ShrinkBudget::default() } else { ShrinkBudget::OF_COMMAND };
         conclusion.investigations =

@@ -33,13 +33,18 @@ pub(crate) struct Conclusion {
     pub(crate) effort: String,
     pub(crate) saved: report::Saved,
     pub(crate) investigations: Investigations,
-    /// The parts or schedules that were not run.
-    pub(crate) missing: Vec<String>,
-    /// Whether only those make the campaign fail.
-    pub(crate) is_lacking: bool,
+    pub(crate) missing: MissingParts,
     /// The command that runs the test, if the campaign is one.
     pub(crate) test_command: Option<String>,
     pub(crate) strictness: Strictness,
+}
+
+/// The parts or schedules of a campaign that were not run.
+#[derive(Default)]
+pub(crate) struct MissingParts {
+    pub(crate) names: Vec<String>,
+    /// Whether only those make the campaign fail.
+    pub(crate) is_lacking: bool,
 }
 
 /// The end of a campaign by a signal.
@@ -70,8 +75,7 @@ impl Conclusion {
             effort,
             saved: report::Saved::new(),
             investigations: Investigations::new(),
-            missing: Vec::new(),
-            is_lacking: false,
+            missing: MissingParts::default(),
             test_command: None,
             strictness: Strictness::Campaign,
         }
@@ -176,7 +180,7 @@ impl Conclusion {
 
     /// Formats the verdict, or that only missing parts make the campaign fail.
     pub(super) fn last_line(&self, paint: Paint) -> String {
-        if !self.is_lacking {
+        if !self.missing.is_lacking {
             return self.verdict(paint);
         }
         let runs = count(self.findings.total.seeds, self.noun());

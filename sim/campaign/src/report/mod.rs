@@ -49,7 +49,7 @@ pub(crate) fn text(conclusion: &Conclusion, is_verbose: bool, paint: Paint) -> S
         false => summary::text(conclusion, paint),
     };
     text += &failures(conclusion, is_verbose, paint);
-    text.extend(conclusion.missing.iter().map(|what| format!("{}  {what}\n", paint.bad("MISSING"))));
+    text.extend(conclusion.missing.names.iter().map(|what| format!("{}  {what}\n", paint.bad("MISSING"))));
     text + &conclusion.last_line(paint)
 }
 

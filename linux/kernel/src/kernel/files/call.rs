@@ -86,7 +86,7 @@ impl Kernel {
             random: &mut self.random,
             crashes: CrashCounter {
                 points: &mut self.crash_points,
-                aimed: &mut self.supervisor.crash,
+                aimed: &mut self.supervisor.crashes.current,
                 setup: &self.setup,
                 cluster: &self.cluster,
                 progress: &self.progress,

@@ -124,7 +124,7 @@ impl NodeFiles {
     /// A missing subpath is left to the start, because another node may create it, unless the mount `has_paths_below`.
     fn mount_shared(&mut self, key: EntryKey, mount: &SharedMount, has_paths_below: bool) -> InodeId {
         let index = self.machine.mounts.points.len();
-        self.store.writers.extend(mount.writer.map(|writer| (index, writer.node)));
+        self.store.shared.writers.extend(mount.writer.map(|writer| (index, writer.node)));
         let root = self.shared_root(index, mount, has_paths_below);
         if root.is_none() || !has_paths_below {
             self.machine.mounts.subpaths.push((index, key.clone(), mount.clone()));

@@ -148,16 +148,22 @@ pub struct SupervisionRules {
     pub longest_backoff: u64,
     /// The time that clients get beyond the end of the run, in nanoseconds.
     pub overtime: u64,
-    pub allows_panics: bool,
-    /// The true time before which an executable may panic or fail an assertion, in the run of an earlier release's file.
-    pub tolerates_panics_until: u64,
+    pub tolerance: FailureTolerance,
     /// Whether every waiting call is attempted at the end of each turn, to find the wake-ups that the model loses.
     pub checks_wakeups: bool,
     /// Whether the lines are collected that processes never flush.
     pub watches_buffers: bool,
+    pub growth: GrowthLimits,
+}
+
+/// The failures of programs that end no run.
+#[derive(Clone, Default)]
+pub struct FailureTolerance {
+    pub allows_panics: bool,
+    /// The true time before which an executable may panic or fail an assertion, in the run of an earlier release's file.
+    pub tolerates_panics_until: u64,
     /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
     pub allows_crash_loops: bool,
-    pub growth: GrowthLimits,
 }
 
 /// What the file systems of all nodes have in common.

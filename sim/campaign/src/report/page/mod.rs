@@ -70,7 +70,7 @@ pub(crate) fn file(conclusion: &Conclusion, pictures: &CampaignPictures) -> Stri
     if let Some(coverage) = &conclusion.coverage {
         body += &paragraph("soft", &format!("Covered {}: {}", coverage.claim(), coverage.scope()));
     }
-    body.extend(conclusion.missing.iter().map(|what| paragraph("broken", &format!("Missing: {what}"))));
+    body.extend(conclusion.missing.names.iter().map(|what| paragraph("broken", &format!("Missing: {what}"))));
     let sample = pictures.sample.as_ref().map(run).unwrap_or_default();
     let sections = [
         ("kinds", "Kinds of failure", kinds(conclusion)),

@@ -123,7 +123,7 @@ impl NodeFiles {
         swap(&mut self.shared.state, &mut lent.state);
         self.store.exchange_shared(&mut lent.contents);
         self.shared.is_borrowed = !self.shared.is_borrowed;
-        if !self.store.writers.is_empty() {
+        if !self.store.shared.writers.is_empty() {
             lent.clock = lent.clock.max(self.names.clock);
             self.names.clock = lent.clock;
         }
@@ -154,7 +154,7 @@ impl NodeFiles {
             && self.names.path_of_entry(&target.entry()).is_some_and(|path| has_to_survive(&path))
         {
             // A removed file has no path to report.
-            self.store.spared.insert(without_mount(inode.unwrap_or(target.directory)));
+            self.store.shared.spared.insert(without_mount(inode.unwrap_or(target.directory)));
         }
     }
 
@@ -262,7 +262,8 @@ impl FileCall<'_> {
         if let Some(before) = shared.state.commits.remove(&node) {
             names.commit_journal(before);
         }
-        let mut paths = store.spared.iter().filter_map(|inode| names.path_of(names.with_mount(*inode)));
+        let mut paths =
+            store.shared.spared.iter().filter_map(|inode| names.path_of(names.with_mount(*inode)));
         if remains.spared_file.is_none() {
             remains.spared_file = paths.find(|path| has_to_survive(path));
         }

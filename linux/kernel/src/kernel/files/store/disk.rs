@@ -127,7 +127,7 @@ impl RegularFile {
             let is_torn = may_tear && random.below(2) == 0;
             self.durable.apply_sectors(page, &version, |_| !is_torn || random.below(2) == 0);
         }
-        self.errors += 1;
+        self.errors.count += 1;
         if self.is_direct {
             self.evict(pages);
         }

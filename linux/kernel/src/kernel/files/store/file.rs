@@ -31,15 +31,21 @@ pub(super) struct RegularFile {
     pub(super) blocks: BTreeMap<u64, DiskBlock>,
     /// The pages that have to be read from the disk before their next use.
     pub(super) uncached: BTreeSet<u64>,
-    /// The number of syncs that have failed, and how many of those some descriptor has reported.
-    pub(super) errors: u32,
-    pub(super) reported_errors: u32,
+    pub(super) errors: FailedSyncs,
     /// Whether a call has asked for the write-back of changes that are still not durable.
     pub(super) is_writing_back: bool,
     /// Whether it was written with `O_DIRECT`, so that reads must not return what the disk has lost.
     pub(super) is_direct: bool,
     /// Whether each change is durable at once.
     pub(super) writes_through: bool,
+}
+
+/// The syncs of a file that have failed.
+#[derive(Default)]
+pub(super) struct FailedSyncs {
+    pub(super) count: u32,
+    /// How many of them some descriptor has reported.
+    pub(super) reported: u32,
 }
 
 impl InodeMap<RegularFile> {

@@ -45,10 +45,7 @@ pub(in crate::kernel) struct FileStore {
     /// The files that were removed, as long as a power loss can bring them back.
     removed: BTreeSet<InodeId>,
     node: u8,
-    /// The writers of the shared volumes that have one, by the positions of their mounts.
-    pub(super) writers: BTreeMap<usize, u8>,
-    /// The files that this node has changed in the other shared volumes, and the directories of those that it has removed.
-    pub(super) spared: BTreeSet<InodeId>,
+    pub(super) shared: SharedVolumeUse,
     setup: DiskSetup,
     flusher: Flusher,
     /// Whether a fault has taken all free blocks. Calls learn that from their write of the journal.
@@ -61,6 +58,15 @@ pub(in crate::kernel) struct FileStore {
     pub(super) has_failed_sync: bool,
     /// The contents of the disk at the beginning.
     formatted: Vec<(u64, Vec<u8>)>,
+}
+
+/// What a node has to do with the shared volumes that it mounts.
+#[derive(Default)]
+pub(super) struct SharedVolumeUse {
+    /// The writers of the shared volumes that have one, by the positions of their mounts.
+    pub(super) writers: BTreeMap<usize, u8>,
+    /// The files that this node has changed in the other shared volumes, and the directories of those that it has removed.
+    pub(super) spared: BTreeSet<InodeId>,
 }
 
 /// Makes the changes of one call to one file. Pages that change in part have to be in the cache.
@@ -161,7 +167,7 @@ impl FileStore {
 
     /// Returns the node on whose disk an inode of a shared volume is.
     pub(super) fn writer_of(&self, inode: InodeId) -> Option<u8> {
-        self.writers.get(&mount_index(inode)?).copied()
+        self.shared.writers.get(&mount_index(inode)?).copied()
     }
 
     /// Whether an inode is in a shared volume on this node's disk.
@@ -184,7 +190,7 @@ impl FileStore {
     pub(super) fn edit<'a>(&'a mut self, inode: InodeId, clock: &'a mut ChangeStamp) -> FileEditor<'a> {
         let file = self.files.entry(inode).or_default();
         if file.volume == Volume::Shared && !file.has_disk() && !file.writes_through {
-            self.spared.insert(without_mount(inode));
+            self.shared.spared.insert(without_mount(inode));
         }
         FileEditor { file, space: &mut self.space, clock }
     }
@@ -228,7 +234,7 @@ impl FileStore {
         self.files
             .of_node_mut(self.node, 0..=InodeId::MAX)
             .for_each(|file| file.commit(&WHOLE_FILE, names.clock));
-        self.spared.clear();
+        self.shared.spared.clear();
         names.commit_journal(names.clock);
         self.discard_removed(names);
     }
@@ -332,12 +338,12 @@ impl FileStore {
 
     /// Returns the number of failed syncs that a new descriptor does not report, because another one has.
     pub(super) fn open(&self, inode: InodeId) -> u32 {
-        self.files.get(&inode).map_or(0, |file| file.reported_errors)
+        self.files.get(&inode).map_or(0, |file| file.errors.reported)
     }
 
     /// Returns the number of failed syncs, which count as reported from now on.
     pub(super) fn report_errors(&mut self, inode: InodeId) -> u32 {
-        self.files.entry(inode).and_modify(|file| file.reported_errors = file.errors);
+        self.files.entry(inode).and_modify(|file| file.errors.reported = file.errors.count);
         self.open(inode)
     }
 

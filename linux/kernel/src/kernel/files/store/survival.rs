@@ -216,7 +216,7 @@ impl RegularFile {
 
     /// Replaces the durable image with what survives, and returns the difference from what programs saw.
     fn lose_power(&mut self, inode: InodeId, cut: &PowerCut, names: &Namespace) -> Option<FileLoss> {
-        if self.unsynced.is_empty() && self.errors == 0 {
+        if self.unsynced.is_empty() && self.errors.count == 0 {
             return None;
         }
         let (mut random, renamed) = (cut.draws(inode as u64), names.replaced_at(inode));
@@ -240,7 +240,7 @@ impl RegularFile {
             pages: image.differences(&self.visible),
             has_stale_data,
             was_writing_back: self.is_writing_back,
-            has_failed_sync: self.errors > 0,
+            has_failed_sync: self.errors.count > 0,
             exceeds_ext4,
         };
         self.durable = image;
