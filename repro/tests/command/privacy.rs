@@ -247,9 +247,9 @@ fn a_secret_in_the_name_of_a_junit_test_is_in_no_plan() {
         assert!(bundle.contains(alias), "{bundle}");
         run(&scratch, &format!("replay {BUNDLE}")).exits(0).prints("1 passed test").prints("the same trace");
 
-        // The failing test is a finding of `explore`, with a bundle and a case in the report.
-        let line = "explore c.toml --out seedfast-failures --junit seedfast-failures/j.xml";
-        assert_no_secret(&scratch, run(&scratch, line).exits(1));
+        // A campaign names the failing test in its warning, in its state and in its own JUnit report.
+        let line = format!("{CAMPAIGN} --junit seedfast-failures/j.xml");
+        assert_no_secret(&scratch, run(&scratch, &line).exits(1));
         assert!(read_text(scratch.file("seedfast-failures/j.xml")).contains("rejects ***"));
     }
 }
