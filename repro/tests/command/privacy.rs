@@ -152,6 +152,7 @@ fn a_plain_value_of_env_under_the_name_of_a_secret_is_masked() {
         ("DB_AUTH", "made_up"),
         ("SMTP_TOKEN", "12345678"),
         ("SALT", "madeupsalt"),
+        ("KEY", "madeupkey"),
         ("HOOK", "madeupAbCdEfGhIjKlMnOpQrSt"),
     ] {
         let bundle = bundle_with_variable(name, value);
@@ -166,7 +167,6 @@ fn an_ordinary_value_of_env_leaves_the_cluster_file_in_the_bundle() {
         ("REQUEST_ID", "550e8400-e29b-41d4-a716-446655440000"),
         ("ACCESS_TOKEN_EXPIRE_MINUTES", "1440"),
         ("MAX_KEYS", "1000000"),
-        ("KEY", "counter"),
         ("PASSWORD_MIN", "1000"),
         ("AUTH", "disabled"),
         ("AUTH_ADDR", "login-0:8080"),

@@ -97,12 +97,7 @@ pub fn conceal_variable(program: &str, name: &str, value: &str) {
     let may_be_secret = |line: &&str| !line.contains(SECRET_PLACEHOLDER) && !names::is_bound(name, line);
     for line in value.lines().map(str::trim).filter(may_be_secret) {
         let mut found = of_parameter(name, line);
-        let is_of_record = names::is_bare_key(name) && !looks_generated(line);
-        if is_secret_name(name)
-            && !is_of_record
-            && !names::is_file_path(line)
-            && !names::is_short_number(line)
-        {
+        if is_secret_name(name) && !names::is_file_path(line) && !names::is_short_number(line) {
             found.push(line);
         }
         if !names::is_descriptive_name(name) && !names::is_identifier_name(name) {
