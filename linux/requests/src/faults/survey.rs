@@ -194,13 +194,21 @@ pub(super) fn number(
         baselines.iter().filter(|run| run.test.is_some() && is_counted(run)).count() as u64
     };
     let requests = baselines.iter().flat_map(|run| &run.requests);
-    let failures = baselines.iter().flat_map(|run| &run.failures);
+    // Several tests may have one masked name, and each has to be counted.
+    let mut masked_names: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
+    let failures = baselines.iter().flat_map(|run| &run.failures).map(|(test, why)| {
+        let name = mask(test);
+        let tests = masked_names.entry(name.clone()).or_default();
+        tests.insert(test);
+        let name = if tests.len() > 1 { format!("{name} #{}", tests.len()) } else { name };
+        (name, clipped(&mask(why), REASON_WIDTH))
+    });
     let found = RequestCensus {
         tests,
         tests_run: count(|_| true),
         tests_passed: count(|run| run.has_passed),
         tests_with_requests: count(|run| !run.requests.is_empty()),
-        left_out: failures.map(|(test, why)| (mask(test), clipped(&mask(why), REASON_WIDTH))).collect(),
+        left_out: failures.collect(),
         requests: requests.clone().count() as u64,
         shapes: BTreeSet::from_iter(requests.map(|request| request.shape_id)).len() as u64,
         max_turns: survey.max_turns,

@@ -4,6 +4,7 @@ use super::verdict::FixVerdict;
 use super::{FixCheck, doubt_of, violation, without_judge};
 use crate::base::hint::ReplayHint;
 use crate::base::progress::Meter;
+use crate::base::secrets::mask;
 use crate::base::text::{Console, Paint, abbreviated, count, grouped};
 use crate::base::user_error::UserError;
 use crate::explore::requests::tally::RequestTally;
@@ -25,6 +26,11 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Instant;
+
+/// Removes the position that tells tests with one masked name apart.
+fn without_position(name: &str) -> &str {
+    name.rsplit_once(" #").filter(|(masked, _)| masked.contains("***")).map_or(name, |(masked, _)| masked)
+}
 
 /// What the schedules have shown.
 #[derive(Default)]
@@ -58,12 +64,14 @@ impl RequestEvidence {
     ) -> (FixVerdict, String) {
         let census = again.census();
         // A suite that runs as a whole may have had failing tests beside the finding.
+        // Several tests may have one masked name, so they are counted.
         let has_failed_before = |test: &str| {
-            // A plan has the alias of a test whose name is masked: that name, and a position.
-            let is_alias = |name: &str| {
-                test.contains("***") && name.rsplit_once(" #").is_some_and(|(masked, _)| masked == test)
-            };
-            stored.workload.keys().any(|key| matches!(key, PlanKey::LeftOut(failed) if failed.name == test || is_alias(&failed.name)))
+            let is_same = |other: &str| without_position(&mask(other)) == without_position(test);
+            let before = stored
+                .workload
+                .keys()
+                .filter(|key| matches!(key, PlanKey::LeftOut(failed) if is_same(&failed.name)));
+            census.left_out.keys().filter(|other| is_same(other)).count() <= before.count()
         };
         let all = count(again.schedules(), "schedule");
         if self.same.is_some() {
@@ -243,5 +251,17 @@ impl FixCheck<'_> {
             });
         meter.clear();
         ended.map(|()| evidence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_masked_name_has_a_position() {
+        assert_eq!(without_position("rejects *** #2"), "rejects ***");
+        assert_eq!(without_position("rejects ***"), "rejects ***");
+        assert_eq!(without_position("order #2"), "order #2");
     }
 }
