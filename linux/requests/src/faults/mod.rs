@@ -93,6 +93,7 @@ pub(crate) struct RequestSpace {
 
 /// The symptoms of the runs so far.
 struct SymptomCaches {
+    /// The runs with the repeats of their tests.
     whole: RunCache<RequestSchedule, Arc<RunSymptoms>>,
     /// The same runs without the repeats of their tests.
     unrepeated: RunCache<RequestSchedule, Arc<RunSymptoms>>,

@@ -60,7 +60,7 @@ pub(in crate::kernel) struct FileStore {
     formatted: Vec<(u64, Vec<u8>)>,
 }
 
-/// What a node has to do with the shared volumes that it mounts.
+/// The writers of a node's shared volumes, and its changes there that power losses spare.
 #[derive(Default)]
 pub(super) struct SharedVolumeUse {
     /// The writers of the shared volumes that have one, by the positions of their mounts.
