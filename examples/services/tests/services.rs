@@ -88,7 +88,7 @@ found_and_fixed! {
 }
 
 #[seedfast::test(seeds = 5)]
-#[should_panic = "the stock is not negative  shop-0: the assertion is false (tests/services.rs:"]
+#[should_panic = "the stock is not negative  shop-0: the assertion is false (services/tests/services.rs:"]
 fn an_assertion_of_the_antithesis_sdk_is_a_judge() -> impl Scenario {
     Cluster::new().clients("shop", 1, || {
         antithesis_sdk::assert_always!(std::env::args().count() > 1, "the stock is not negative");
