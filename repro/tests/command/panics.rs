@@ -85,6 +85,44 @@ fn a_declared_assertion_leaves_no_warning_and_the_run_continues() {
 }
 
 #[test]
+fn a_timeout_within_a_reply_is_a_failed_call() {
+    let scratch = Scratch::new("panics-partial-reply");
+    // The reply exceeds the window of the client, which begins to read only during the partition.
+    let server = r#"
+import socket, threading
+def reply(client):
+    try:
+        client.recv(1)
+        client.sendall(bytes(20_000_000))
+    except OSError:
+        pass
+    client.close()
+listener = socket.create_server(("", 80))
+while True:
+    threading.Thread(target=reply, args=[listener.accept()[0]]).start()
+"#;
+    let client = r#"
+import os, socket, sys, time
+if os.path.exists("tried"):
+    sys.exit()
+open("tried", "w").close()
+server = socket.create_connection(("api", 80), timeout=1)
+server.send(b"?")
+time.sleep(3)
+while server.recv(1_000_000):
+    pass
+"#;
+    scratch.put("server.py", server);
+    scratch.put("client.py", client);
+    let cluster = "
+        server.api = { command = '/usr/bin/python3 server.py', files = 'server.py', ready = { port = 80 } }
+        client.user = { command = '/usr/bin/python3 client.py', files = 'client.py' }
+        script.steps = [{ at = '2s', kind = 'partition', groups = [['api-0'], ['user-0']], lasts = '5s' }]";
+    scratch.put("c.toml", cluster);
+    in_directory(&scratch, &format!("{RUN} --seeds 0..1")).exits(0).prints("exited after a failed call");
+}
+
+#[test]
 fn a_declaration_needs_a_program_and_the_kind_of_a_panic() {
     let scratch = Scratch::new("panics-mistakes");
     for (line, error) in [

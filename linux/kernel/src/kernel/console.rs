@@ -134,8 +134,7 @@ impl Kernel {
                     *awaits_setup && !String::from_utf8_lossy(line).contains("\"antithesis_setup\"");
             }
             if self.caller.process.space.has_own_runtime() {
-                let follows_failed_call =
-                    || self.network.follows_failed_call(&self.caller, self.progress.has_faults());
+                let follows_failed_call = || self.network.follows_failed_call(&self.caller, &self.progress);
                 watch_line(errors, self.caller.process.id(), self.caller.now(), line, &follows_failed_call);
             }
         };

@@ -6,6 +6,7 @@
 use super::connection::{ConnectionOwner, TcpConnection};
 use super::http::HttpExchange;
 use super::{NetworkStack, SocketSlot};
+use crate::kernel::ClusterProgress;
 use crate::kernel::caller::Caller;
 use crate::kernel::sockets::SocketCall;
 use libc::{EADDRINUSE, ECONNABORTED, ECONNREFUSED, ECONNRESET, EHOSTUNREACH, EIO, ENOSPC};
@@ -75,6 +76,8 @@ pub(super) struct ReplyWatch {
     asked_at: Option<Nanos>,
     first_asked_at: Option<Nanos>,
     has_replies: bool,
+    /// When its acceptor has first written since its last read.
+    reply_began_at: Option<Nanos>,
     /// How often the peer's program had died when the connection began.
     peer_deaths: u32,
 }
@@ -86,6 +89,7 @@ impl ReplyWatch {
             asked_at: None,
             first_asked_at: None,
             has_replies: false,
+            reply_began_at: None,
             peer_deaths,
         }
     }
@@ -96,16 +100,25 @@ impl ReplyWatch {
         self.asked_at = (!is_one_way).then_some(now);
     }
 
+    /// Notes a write of the acceptor. Returns whether it is part of a reply, unlike a later heartbeat.
+    pub(super) fn note_acceptor_write(&mut self, now: Nanos) -> bool {
+        self.has_replies && now < *self.reply_began_at.get_or_insert(now) + MIN_TIMEOUT
+    }
+
     /// Returns whether a reply was awaited.
     fn note_reply(&mut self) -> bool {
         self.has_replies = true;
+        self.reply_began_at = None;
         self.asked_at.take().is_some()
     }
 }
 
 impl TcpConnection {
-    fn is_overdue(&self, now: Nanos) -> bool {
-        let since = self.watch.asked_at.or(self.pipe.opening.then_some(self.last_arrival));
+    fn is_overdue(&self, node: u8, progress: &ClusterProgress, now: Nanos) -> bool {
+        // The program cannot tell the rest of a reply from a missing one.
+        let reply_end = progress.reply_ends.borrow().get(&(node, self.key.stream)).copied();
+        let lacks_rest = self.key.is_opener && reply_end.is_some_and(|end| self.pipe.received() < end);
+        let since = self.watch.asked_at.or((self.pipe.opening || lacks_rest).then_some(self.last_arrival));
         !self.is_over
             && self.owner == ConnectionOwner::Program
             && since.is_some_and(|since| since + MIN_TIMEOUT <= now)
@@ -114,7 +127,7 @@ impl TcpConnection {
 
 impl NetworkStack {
     /// Whether what the calling thread does now may be its reaction to a failed call.
-    pub(in crate::kernel) fn follows_failed_call(&self, caller: &Caller, has_faults: bool) -> bool {
+    pub(in crate::kernel) fn follows_failed_call(&self, caller: &Caller, progress: &ClusterProgress) -> bool {
         let calls = &self.usage.failed_calls;
         let now = caller.now();
         let is_recent = calls.latest.as_ref().is_some_and(|call| match call.is_superseded {
@@ -122,11 +135,12 @@ impl NetworkStack {
             false => now <= call.at + MAX_REPORT_DELAY + 2 * call.backoff,
         });
         // The timers of a runtime are invisible. Without faults, an open request is more likely a long poll.
-        let may_time_out = has_faults && calls.received_at.is_none_or(|at| at + REACTION_TIME < now);
+        let may_time_out =
+            progress.has_faults() && calls.received_at.is_none_or(|at| at + REACTION_TIME < now);
         let mut connections = self.sockets.iter().filter_map(|socket| socket.connection.as_ref());
         is_recent
             || (may_time_out
-                && (connections.any(|one| one.is_overdue(now))
+                && (connections.any(|one| one.is_overdue(self.node, progress, now))
                     || self.unanswered_datagrams().any(|since| since + MIN_TIMEOUT <= now)))
     }
 }
@@ -170,10 +184,16 @@ impl SocketCall<'_> {
     /// Notes that a connection ends. A ring or `SO_ERROR` reports an error without a failed call, and a program closes
     /// a connection after its own timeout.
     pub(super) fn note_lost_connection(&mut self, slot: SocketSlot, has_error: bool) {
+        let node = self.network.node;
         let Some(connection) = self.network.sockets[slot].open_connection() else { return };
         let is_awaited = connection.owner == ConnectionOwner::Program
             && (connection.watch.asked_at.is_some() || connection.pipe.opening);
-        if (has_error && is_awaited) || connection.is_overdue(self.caller.now()) {
+        let has_failed =
+            (has_error && is_awaited) || connection.is_overdue(node, self.progress, self.caller.now());
+        if connection.key.is_opener {
+            self.progress.reply_ends.borrow_mut().remove(&(node, connection.key.stream));
+        }
+        if has_failed {
             self.network.usage.failed_calls.note(self.caller.now(), None);
         }
     }

@@ -249,6 +249,11 @@ impl SocketCall<'_> {
             connection.pipe.write(&mut self.caller.scratch);
             if key.is_opener {
                 connection.watch.note_request(self.caller.now());
+            } else if connection.watch.note_acceptor_write(self.caller.now()) {
+                self.progress
+                    .reply_ends
+                    .borrow_mut()
+                    .insert((key.host(), key.stream), connection.pipe.written());
             }
         }
         if key.is_opener {
