@@ -37,6 +37,8 @@ fn tickets(variable: &str) -> Cluster {
         .programs("redis", 1, tickets::main)
         .clients("seller", 2, tickets::seller)
         .env(variable, "1")
+        // A seller exits when its timeout expires, which may also be after a pause, with the reply already there.
+        .allow_warning("client seller: failed-exit")
         .unique("no ticket is sold twice", |line| line.after("sold ticket "))
 }
 
