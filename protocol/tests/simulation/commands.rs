@@ -74,7 +74,10 @@ fn one_explored_crash_reveals_a_loss() {
 #[test]
 fn a_known_failure_does_not_fail_the_campaign() {
     let folder = tempfile::tempdir().unwrap();
-    let known = with_registers(Bug::Stall).known("restarts stall", "progress");
+    // About half of the seeds stall, and the executable decides which seeds run.
+    let known = with_registers(Bug::Stall)
+        .known("restarts stall", "progress")
+        .allow_warning("known failures: mostly-known");
     assert!(
         command(known, "run --seeds 20 --out", folder.path().to_str().unwrap(), 0).contains("restarts stall")
     );
