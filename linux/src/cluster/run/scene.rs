@@ -343,7 +343,7 @@ impl Scene for ProgramScene {
     }
 
     fn before_turn(&mut self, at: Instant) {
-        self.progress.true_time.set(at.as_nanos());
+        self.progress.excuses.true_time.set(at.as_nanos());
     }
 
     fn postpone_heal(&mut self, at: Instant) -> Option<Instant> {

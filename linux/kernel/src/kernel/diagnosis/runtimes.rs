@@ -57,7 +57,7 @@ impl Kernel {
             follows_disk_error: self.files.has_met_disk_error(),
             is_auxiliary: self.supervisor.is_preparing || self.command_of_caller().is_some(),
             follows_failed_call: self.network.follows_failed_call(&self.caller, &self.progress),
-            is_tolerated: self.progress.true_time.get()
+            is_tolerated: self.progress.excuses.true_time.get()
                 < self.cluster.supervision.tolerance.tolerates_panics_until,
             allows_crashes: self.allows_crashes(),
         };

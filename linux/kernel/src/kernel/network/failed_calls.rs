@@ -116,7 +116,7 @@ impl ReplyWatch {
 impl TcpConnection {
     fn is_overdue(&self, node: u8, progress: &ClusterProgress, now: Nanos) -> bool {
         // The program cannot tell the rest of a reply from a missing one.
-        let reply_end = progress.reply_ends.borrow().get(&(node, self.key.stream)).copied();
+        let reply_end = progress.excuses.reply_ends.borrow().get(&(node, self.key.stream)).copied();
         let lacks_rest = self.key.is_opener && reply_end.is_some_and(|end| self.pipe.received() < end);
         let since = self.watch.asked_at.or((self.pipe.opening || lacks_rest).then_some(self.last_arrival));
         !self.is_over
@@ -191,7 +191,7 @@ impl SocketCall<'_> {
         let has_failed =
             (has_error && is_awaited) || connection.is_overdue(node, self.progress, self.caller.now());
         if connection.key.is_opener {
-            self.progress.reply_ends.borrow_mut().remove(&(node, connection.key.stream));
+            self.progress.excuses.reply_ends.borrow_mut().remove(&(node, connection.key.stream));
         }
         if has_failed {
             self.network.usage.failed_calls.note(self.caller.now(), None);

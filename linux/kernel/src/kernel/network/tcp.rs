@@ -251,6 +251,7 @@ impl SocketCall<'_> {
                 connection.watch.note_request(self.caller.now());
             } else if connection.watch.note_acceptor_write(self.caller.now()) {
                 self.progress
+                    .excuses
                     .reply_ends
                     .borrow_mut()
                     .insert((key.host(), key.stream), connection.pipe.written());

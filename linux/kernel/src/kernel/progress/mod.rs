@@ -37,6 +37,12 @@ pub struct ClusterProgress {
     pub volumes: RefCell<volumes::VolumeMail>,
     pub findings: findings::RunFindings,
     pub activity: RefCell<RunActivity>,
+    pub excuses: ExcuseFacts,
+}
+
+/// What a kernel needs from the others and from the scene to decide whether an exit is excused.
+#[derive(Default)]
+pub struct ExcuseFacts {
     /// The offset at which a server's latest reply ends, by the node that has opened its connection and the stream.
     pub reply_ends: RefCell<BTreeMap<(u8, u64), u64>>,
     /// The true time of the current turn, in nanoseconds. It advances only in a run that tolerates panics.

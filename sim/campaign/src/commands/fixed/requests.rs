@@ -27,7 +27,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Instant;
 
-/// Removes the position that tells tests with one masked name apart.
+/// Removes the position that distinguishes tests with one masked name.
 fn without_position(name: &str) -> &str {
     name.rsplit_once(" #").filter(|(masked, _)| masked.contains("***")).map_or(name, |(masked, _)| masked)
 }
