@@ -177,11 +177,11 @@ fn a_stated_timeout_is_that_of_every_seed_and_reports_name_it() {
     let out = folder.path().to_str().unwrap();
     let sentence = "time scale   main timeout 2 s; faults for 9 s, scaled to a timeout of 2 s";
     for report in
-        [command(stated(), "run --seeds 20 --out", out, 0), command(stated(), "replay greeters", "0", 0)]
+        [command(stated(), "run --seeds 0..20 --out", out, 0), command(stated(), "replay greeters", "0", 0)]
     {
         assert!(report.contains(sentence), "{report}");
     }
-    let json = command(stated(), "run --seeds 20 --json --out", out, 0).replace([' ', '\n'], "");
+    let json = command(stated(), "run --seeds 0..20 --json --out", out, 0).replace([' ', '\n'], "");
     assert!(json.contains(r#""faults_millis":{"max":9000,"min":9000,"usual":9000}"#), "{json}");
 }
 
