@@ -120,6 +120,11 @@ while server.recv(1_000_000):
         script.steps = [{ at = '2s', kind = 'partition', groups = [['api-0'], ['user-0']], lasts = '5s' }]";
     scratch.put("c.toml", cluster);
     in_directory(&scratch, &format!("{RUN} --seeds 0..1")).exits(0).prints("exited after a failed call");
+
+    // This client has read the beginning, and leaves the rest unread.
+    let (request, _) = client.split_once("time.sleep(3)").unwrap();
+    scratch.put("client.py", format!("{request}server.recv(1)\ntime.sleep(3)\nassert False\n"));
+    in_directory(&scratch, &format!("{RUN} --seeds 0..1")).exits(1).prints("BROKEN");
 }
 
 #[test]

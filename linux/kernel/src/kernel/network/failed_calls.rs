@@ -115,9 +115,11 @@ impl ReplyWatch {
 
 impl TcpConnection {
     fn is_overdue(&self, node: u8, progress: &ClusterProgress, now: Nanos) -> bool {
-        // The program cannot tell the rest of a reply from a missing one.
+        // The program cannot tell the rest of a reply from a missing one. With unread bytes, it is not waiting for either.
         let reply_end = progress.excuses.reply_ends.borrow().get(&(node, self.key.stream)).copied();
-        let lacks_rest = self.key.is_opener && reply_end.is_some_and(|end| self.pipe.received() < end);
+        let lacks_rest = self.key.is_opener
+            && self.pipe.unread.is_empty()
+            && reply_end.is_some_and(|end| self.pipe.received() < end);
         let since = self.watch.asked_at.or((self.pipe.opening || lacks_rest).then_some(self.last_arrival));
         !self.is_over
             && self.owner == ConnectionOwner::Program
