@@ -85,6 +85,17 @@ fn a_declared_assertion_leaves_no_warning_and_the_run_continues() {
 }
 
 #[test]
+fn servers_count_as_the_load_only_while_a_client_waits() {
+    let scratch = project("panics-load");
+    let run = |client: &str| {
+        scratch.put("c.toml", format!("faults = []{}", CLUSTER.replace("sleep 8", client)));
+        in_directory(&scratch, &format!("{RUN} --seeds 0..1"))
+    };
+    run("sleep 8").exits(0).prints("HELD");
+    run("true").exits(1).prints("no-requests");
+}
+
+#[test]
 fn a_timeout_within_a_reply_is_a_failed_call() {
     let scratch = Scratch::new("panics-partial-reply");
     // The reply exceeds the window of the client, which begins to read only during the partition.
