@@ -118,6 +118,52 @@ fn the_registers_of_transactions_can_have_an_initial_value() {
 }
 
 #[test]
+fn registers_that_begin_at_a_value_get_a_hint() {
+    let scratch = Scratch::new("check-hint");
+    let check = |model, operations: &[[&str; 3]]| {
+        seedfast(&["check", &scratch.put("history", log(operations)), "--model", model]).exits(1)
+    };
+    let of_registers = [["read", "nil", "0"], ["write", "1", "1"]];
+    let of_transactions = [["txn", "[[:r :k nil]]", "[[:r :k 0]]"], ["txn", "[[:w :k 1]]", "[[:w :k 1]]"]];
+    for (model, [read, write]) in [
+        ("causal", of_registers),
+        ("causal-convergence", of_registers),
+        ("linearizable", of_registers),
+        ("rw-register", of_transactions),
+        ("multi-register", of_transactions),
+    ] {
+        check(model, &[read, write]).prints("add --initial-value 0");
+        // No initial value explains a read that follows a write.
+        let corrupt = check(model, &[write, read]);
+        assert!(!corrupt.out.contains("--initial-value"), "{model}: {}", corrupt.out);
+    }
+    check("long-fork", &of_transactions).prints("add --initial-value 0");
+    let [read, write] = of_registers;
+    check("causal", &[read, write, read]).prints("add --initial-value 0");
+}
+
+#[test]
+fn read_init_is_a_read() {
+    let scratch = Scratch::new("check-read-init");
+    let check = |operations: &[[&str; 3]]| {
+        let path = scratch.put("history", log(operations));
+        seedfast(&["check", &path, "--model", "causal", "--initial-value", "0"])
+    };
+    let read = ["read-init", "[7 nil]", "[7 0]"];
+    let write = ["write", "[7 1]", "[7 1]"];
+    check(&[read, write]).exits(0);
+    check(&[write, read]).exits(1).prints("1 stale");
+}
+
+#[test]
+fn a_refusal_lists_only_functions_that_the_model_decides() {
+    let scratch = Scratch::new("check-functions");
+    let path = scratch.put("history", log(&[["jump", "1", "1"]]));
+    seedfast(&["check", &path, "--model", "causal"]).exits(2).notes("functions read, write, get, put;");
+    seedfast(&["check", &path, "--model", "linearizable"]).exits(2).notes("write, cas, delete");
+}
+
+#[test]
 fn an_element_that_was_never_acknowledged_is_not_called_lost() {
     let scratch = Scratch::new("check-vanished");
     let reads = log(&[["add", "1", "1"], ["read", "nil", "[1 2]"], ["read", "nil", "[1]"]]);

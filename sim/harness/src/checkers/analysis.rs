@@ -1,6 +1,6 @@
 //! What a checker found, and what it examined.
 
-use super::ConsistencyModel;
+use super::{ConsistencyModel, Datum};
 use seedfast_sim::{CycleLink, Violation};
 use std::collections::BTreeMap;
 
@@ -36,11 +36,20 @@ pub struct Analysis {
     pub undecided: Option<String>,
     /// Why the pass means nothing, such as a set that was never read, and the remedy.
     pub unchecked: Option<String>,
+    /// The first value that was read from a register although no operation had written it. It may be the initial value.
+    pub unwritten_value: Option<Datum>,
 }
 
 impl Analysis {
     pub(crate) fn new(model: ConsistencyModel) -> Analysis {
-        Analysis { model, anomalies: Vec::new(), counts: BTreeMap::new(), undecided: None, unchecked: None }
+        Analysis {
+            model,
+            anomalies: Vec::new(),
+            counts: BTreeMap::new(),
+            undecided: None,
+            unchecked: None,
+            unwritten_value: None,
+        }
     }
 
     /// Returns one of the counts.
@@ -52,6 +61,10 @@ impl Analysis {
         if count > 0 {
             *self.counts.entry(name).or_default() += count as u64;
         }
+    }
+
+    pub(crate) fn note_unwritten(&mut self, value: &Datum) {
+        self.unwritten_value.get_or_insert_with(|| value.clone());
     }
 
     /// Whether the next anomaly of a name is among those that are explained.

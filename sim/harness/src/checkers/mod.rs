@@ -142,7 +142,8 @@ fn check_each_key(
 
 /// Refuses a function that the model does not have, because to skip it could hide a misspelt read.
 fn check_functions(history: &ClientHistory, model: ConsistencyModel) -> Result<(), MalformedHistory> {
-    let known = model.functions();
+    // The other functions of registers leave a causal model undecided, unless they have failed.
+    let known = if model.is_causal() { model.kind().functions() } else { model.functions() };
     let Some(number) = history.operations.iter().position(|operation| !known.contains(&&*operation.f)) else {
         return Ok(());
     };
@@ -150,10 +151,9 @@ fn check_functions(history: &ClientHistory, model: ConsistencyModel) -> Result<(
         Some(kind) => format!("this history fits the model {}", kind.default_model()),
         None => "rename or remove the operation, or choose another model".into(),
     };
-    Err(history.malformed(
-        number as u32,
-        &format!("the model {model} has only the functions {}; {remedy}", known.join(", ")),
-    ))
+    let functions = model.functions().join(", ");
+    let why = format!("the model {model} has only the functions {functions}; {remedy}");
+    Err(history.malformed(number as u32, &why))
 }
 
 /// Returns why the history could hardly have violated the model.

@@ -194,11 +194,12 @@ impl ConsistencyModel {
         !self.is_causal() && !matches!(self, Self::UniqueIds | Self::Echo)
     }
 
-    /// Returns the functions that its operations may have. For a set, the first one inserts.
+    /// Returns the functions that it can decide. For a set, the first one inserts.
     pub(super) fn functions(self) -> &'static [&'static str] {
         match self {
             Self::Comments | Self::Sequential => &["write", "read"],
             Self::Broadcast => &["broadcast", "read"],
+            Self::Causal | Self::CausalConvergence => &["read", "write", "get", "put"],
             Self::Kafka => &["send", "poll", "assign", "subscribe", "crash", "debug-topic-partitions"],
             _ => self.kind().functions(),
         }

@@ -1,6 +1,7 @@
 //! The `check` command: judges a history that was recorded anywhere.
 
 mod elle;
+mod initial_value;
 mod memory_limit;
 
 use crate::base::files;
@@ -143,6 +144,8 @@ impl CheckArgs {
         }
         let requirements = self.requirements(&file.history)?;
         let mut analysis = self.analyse(&file.history, requirements[0].model)?;
+        let hint =
+            if self.initial_value.is_none() { initial_value::hint(&file.history, &analysis) } else { None };
         for required in &requirements[1..] {
             let mut further = self.analyse(&file.history, required.model)?;
             let is_new = |name| analysis.anomalies.iter().all(|known| known.name != name);
@@ -166,7 +169,15 @@ impl CheckArgs {
             }
         }
         let allowed = self.allow_warning.clone();
-        Ok(CheckReport { name: name.into(), file, requirements, analysis, allowed, is_strict: self.strict })
+        Ok(CheckReport {
+            name: name.into(),
+            file,
+            requirements,
+            analysis,
+            hint,
+            allowed,
+            is_strict: self.strict,
+        })
     }
 
     fn analyse(&self, history: &ClientHistory, model: ConsistencyModel) -> Result<Analysis, String> {
@@ -229,6 +240,8 @@ struct CheckReport {
     file: HistoryFile,
     requirements: Vec<HistoryRequirement>,
     analysis: Analysis,
+    /// The flag that may explain the anomalies, in a sentence.
+    hint: Option<String>,
     allowed: Vec<HistoryWarning>,
     is_strict: bool,
 }
@@ -302,6 +315,7 @@ impl CheckReport {
             ("operations", list(&is_outcome)),
             ("counted", list(&|name| !is_outcome(name) && !self.is_forbidden(name))),
             ("left out", Vec::from_iter(left_out).join(", ")),
+            ("hint", self.hint.clone().unwrap_or_default()),
         ];
         for (kind, why) in self.warnings() {
             rows.push(("warning", why.to_owned()));
@@ -343,6 +357,7 @@ impl CheckReport {
             "operations": operations.len(),
             "counts": self.analysis.counts,
             "anomalies": Vec::from_iter(anomalies),
+            "hint": self.hint,
             "warnings": warnings,
             "allow_flags": flags,
         })

@@ -37,6 +37,7 @@ pub(super) fn check(
     analysis.add("writes", graph.writes().count());
     for &read in &graph.reads {
         if graph.source(read) == ReadSource::Unwritten {
+            analysis.note_unwritten(&history.operations()[read as usize].result);
             analysis.report("unexpected", &[read], &|| {
                 format!(
                     "{} returns a value that no client wrote, or whose write failed",

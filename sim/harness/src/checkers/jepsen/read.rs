@@ -263,6 +263,10 @@ impl HistoryReader {
             self.file.nemesis_entries += 1;
             return Ok(());
         }
+        // Jepsen's causal test has this name for the first read of a key.
+        if entry.f.as_deref() == Some("read-init") {
+            entry.f = Some("read".into());
+        }
         // This reverses what the export to EDN does for Elle.
         if entry.f.as_deref().is_some_and(|f| f != "txn")
             && let Some([step]) = steps(&entry.value)

@@ -39,7 +39,7 @@ fn written(operation: &ClientOperation) -> Option<&Datum> {
     }
 }
 
-fn observed(operation: &ClientOperation) -> Option<&Datum> {
+pub(super) fn observed(operation: &ClientOperation) -> Option<&Datum> {
     match &*operation.f {
         "read" | "get" | "list" if operation.is_ok() => Some(&operation.result),
         "cas" => operation.argument.as_list()?.first(),

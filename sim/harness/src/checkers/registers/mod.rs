@@ -212,6 +212,11 @@ pub(super) fn check(
             register.first_conflict(ends.filter(|end| *end != NEVER).max().unwrap_or(NEVER), Some(conflict))
         }
     };
+    if let RegisterConflict::Unwritten { reader } = conflict
+        && let Some(value) = lowering::observed(object.get(reader))
+    {
+        analysis.note_unwritten(value);
+    }
     let mut operations = conflict.operations();
     let (name, mut why) = explain(object, &register, conflict, &mut operations);
     if !operations.contains(&last) {

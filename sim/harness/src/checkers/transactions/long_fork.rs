@@ -22,6 +22,7 @@ pub(super) fn check(
     for key in keys.iter().filter(|_| !settings.allow_unwritten_values) {
         for read in key.accesses.iter().filter(|access| !access.is_write) {
             let Some(value) = key.unwritten_in(read) else { continue };
+            analysis.note_unwritten(value);
             analysis.report("garbage-read", &[read.transaction], &|| {
                 let legend = explain::legend(history, &[read.transaction]);
                 format!("T1 read {} from {key}, {UNWRITTEN}{legend}", value.brief())

@@ -201,7 +201,10 @@ impl TransactionChecker<'_> {
         let read = || format!("T1 read {} from {key}", key.version(version).value.brief());
         match key.version(version).writer {
             None if self.settings.allow_unwritten_values => self.analysis.add("garbage-read", 1),
-            None => self.found("garbage-read", &[reader], &|| format!("{}, {UNWRITTEN}", read())),
+            None => {
+                self.analysis.note_unwritten(key.version(version).value);
+                self.found("garbage-read", &[reader], &|| format!("{}, {UNWRITTEN}", read()));
+            }
             Some(writer) if self.history.operations()[writer as usize].is_failed() => {
                 self.found("G1a", &[reader, writer], &|| format!("{}, but its writer T2 failed", read()));
             }

@@ -122,6 +122,7 @@ pub(super) fn check(
     }
     for group in groups.values() {
         if let Some((number, read)) = group.garbage_read() {
+            analysis.note_unwritten(values.values[read.value as usize]);
             analysis.report("garbage-read", &[number], &|| {
                 let [value, key] =
                     [values.values[read.value as usize], group.keys.values[read.key]].map(Datum::brief);
