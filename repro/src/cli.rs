@@ -131,7 +131,13 @@ impl Extension for CoreCommand {
         if let Some(paths) = recording::find(path)? {
             return recording::replay(&paths, options, console).map(Some);
         }
-        explore::case_in(path)?.map(|case| explore::replay(&case, console)).transpose()
+        let Some(case) = explore::case_in(path)? else { return Ok(None) };
+        if options.json {
+            return Err(UserError::new(
+                "the replay of a journal's case has no JSON report; leave out --json",
+            ));
+        }
+        explore::replay(&case, console).map(Some)
     }
 
     fn check_shrinkable(path: &Path) -> Result<(), UserError> {

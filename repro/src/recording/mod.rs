@@ -38,6 +38,9 @@ pub(crate) fn replay(
     if options.seed.is_some() || !options.node.is_empty() {
         return Err(UserError::new("a recording is of one replica, and has neither a seed nor other nodes"));
     }
+    if options.json {
+        return Err(UserError::new("the replay of a recording has no JSON report; leave out --json"));
+    }
     if options.check {
         return Err(UserError::new(
             "a recording is compared with what the replica did when it was recorded, turn by turn; leave out --check",

@@ -147,6 +147,7 @@ fn invalid_recordings_and_options_are_rejected() {
     let path = scratch.put("a.rec", &recordings(0)[0]);
     seedfast(&["replay", &path, "--trace", "t"]).exits(2).notes("a recording has no data for --trace");
     seedfast(&["replay", &path, "--check"]).exits(2).notes("leave out --check");
+    seedfast(&["replay", &path, "--json"]).exits(2).notes("leave out --json");
     scratch.put("b.rec", b"something else");
     seedfast(&["replay", scratch.path()]).exits(2).notes("b.rec: it is not a recording").prints("SAME  ");
 }

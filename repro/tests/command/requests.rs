@@ -4,6 +4,7 @@ mod checkpoints;
 
 use crate::cluster_file::in_directory;
 use crate::fakes::{Scratch, read_text};
+use crate::json_keys::{FIXED_KEYS, REPLAY_KEYS, object_with};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -81,6 +82,10 @@ fn a_finding_is_replayed_kept_fixed_and_made_known() {
     let found = command("explore c.toml -j 1 --test charge --json", 1).json();
     let bundle = strings(&found["signatures"], "bundle")[0];
     command(&format!("replay {bundle}"), 1).prints(CHARGED_TWICE).prints("recorded the same trace");
+    let replayed = object_with(REPLAY_KEYS, &command(&format!("replay {bundle} --json"), 1));
+    assert_eq!(replayed["kind"], found["signatures"][0]["kind"]);
+    let unfixed = object_with(FIXED_KEYS, &command(&format!("fixed {bundle} -j 1 --json"), 1));
+    assert!(unfixed["fresh"].is_null() && unfixed["requests"].is_object(), "{unfixed}");
     command(&format!("keep {bundle}"), 0);
 
     // The request moves to another connection, so that the plan of the bundle misses it.

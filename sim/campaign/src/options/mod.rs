@@ -66,6 +66,9 @@ pub struct ReplayArgs {
     /// recordings, this is the directory for the copies
     #[arg(long, value_name = "FILE | DIR")]
     pub redact: Option<PathBuf>,
+    /// Print one JSON object
+    #[arg(long, conflicts_with_all = ["at", "gdb", "verbose", "node", "kind"])]
+    pub json: bool,
     /// Real time after which a run counts as looping forever
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = nanoseconds)]
     pub watchdog: Duration,

@@ -6,6 +6,7 @@
 //! and the [relatives](crate::run::relatives) of the failure of a protocol.
 
 mod baseline;
+mod json;
 mod requests;
 mod trials;
 mod verdict;
@@ -330,14 +331,13 @@ impl FixCheck<'_> {
         let found =
             found.map(|path| Bundle::read(&path).map(|bundle| (violation(&bundle), path))).transpose()?;
         if self.options.json {
-            let object = json!({
-                "scenario": self.bundle.scenario,
+            let fields = json!({
                 "invariant": kind.invariant,
                 "kind": kind.name,
                 "verdict": verdict.to_lowercase(),
                 "reason": reason,
                 "warnings": warnings.iter().map(ScenarioWarning::json).collect::<Vec<_>>(),
-            "review": items.iter().map(ReviewItem::json).collect::<Vec<_>>(),
+                "review": items.iter().map(ReviewItem::json).collect::<Vec<_>>(),
                 "rate": evidence.rate,
                 "variation_rate": evidence.variation_rate,
                 "ruled_out": { "rate": evidence.rules_out_seeds(), "variation_rate": evidence.rules_out_variations() },
@@ -354,7 +354,7 @@ impl FixCheck<'_> {
                 "failure": found.map(|(what, bundle)| json!({ "what": what, "bundle": bundle })),
                 "other_kinds": others,
             });
-            console.print_json(&format!("{object}\n"))?;
+            console.print_json(&self.json_line(&fields, &examined, code))?;
             return Ok(code);
         }
         let paint = console.paint();

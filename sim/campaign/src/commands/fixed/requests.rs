@@ -178,15 +178,15 @@ impl FixCheck<'_> {
             None => None,
         };
         if options.json {
-            let object = json!({
-                "scenario": bundle.scenario, "invariant": kind.invariant, "kind": kind.name,
+            let fields = json!({
+                "invariant": kind.invariant, "kind": kind.name,
                 "verdict": verdict.to_lowercase(), "reason": reason,
                 "requests": { "tests": again.census().tests, "schedules": again.schedules(), "verdicts": evidence.tally.verdicts },
                 "failure": found.map(|found| json!({ "what": violation(&found), "bundle": path })),
                 "warnings": warnings.iter().map(ScenarioWarning::json).collect::<Vec<_>>(),
                 "other_kinds": others, "review": items.iter().map(|item| item.json()).collect::<Vec<_>>(),
             });
-            return console.print_json(&format!("{object}\n")).map(|()| code);
+            return console.print_json(&self.json_line(&fields, &evidence.examined, code)).map(|()| code);
         }
         let headline = |bundle| abbreviated(violation(bundle).lines().next().unwrap_or_default());
         let mut text: String = items.iter().map(|item| item.text(console.paint())).collect();

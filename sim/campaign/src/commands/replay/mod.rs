@@ -1,10 +1,12 @@
 //! The `replay` command: shows one run, of a seed or of a bundle, in detail.
 
+mod determinism;
+mod json;
+
 use crate::base::status::StatusEntry;
 use crate::base::{files, interrupt, secrets};
 
 use crate::base::hint::ReplayHint;
-use crate::base::identity::BuildIdentity;
 use crate::base::text::{Console, Paint, count};
 use crate::base::user_error::UserError;
 use crate::base::watchdog::{attended, guarded, stretched};
@@ -14,25 +16,22 @@ use crate::options::{ReplayArgs, Until};
 use crate::report;
 use crate::report::{evidence, failure};
 use crate::run::events::{self, Descriptions, Filter, LEGEND, Lane};
-use crate::run::execute;
 use crate::run::executor;
 use crate::run::known;
 use crate::run::replayed::{ReplayExports, Replayed, run};
-use crate::run::rerun::{self, Difference, Mismatch, Reference, Subject};
+use crate::run::rerun::Mismatch;
 use crate::run::trial::Trial;
-use crate::store::bundle::{self, Bundle, SavedVerdict, ScenarioInputs};
-use crate::store::recorded::{Comparison, RecordedEvents};
+use crate::store::bundle::{self, Bundle, ScenarioInputs};
+use crate::store::recorded::RecordedEvents;
 use crate::store::target::{ReplayTarget, find, recorded, warn};
+use determinism::{check_in_time, explain_difference};
 use seedfast_harness::checkers::json_lines_to_edn;
 use seedfast_sim::explanation::Explanation;
-use seedfast_sim::trace::{EventKind, NoTrace};
-use seedfast_sim::{Broken, Plan, Scenario, Violation, World};
+use seedfast_sim::trace::EventKind;
+use seedfast_sim::{Broken, Scenario, Violation};
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
-
-/// Number of seeds that a world runs before it counts as warm.
-const WARM: u64 = 20;
 
 /// The time that an executor has to end an overdue run and return its trace.
 const GRACE: Duration = Duration::from_secs(10);
@@ -46,6 +45,14 @@ const PIECE: usize = 32 << 10;
 /// Maximum size in bytes of a trace that is kept although no option needs it. Few traces are longer, so a failure rarely
 /// takes a second run to be explained.
 const MAX_UNREQUESTED_TRACE: usize = 16 << 20;
+
+/// How a replay has ended.
+struct ReplayResult {
+    exit_code: u8,
+    /// Absent if the watchdog or a signal has ended the run.
+    replayed: Option<Replayed>,
+    mismatch: Option<Mismatch>,
+}
 
 /// Returns what a replay has to keep for its options, or for the failure that its bundle recorded.
 fn exports_for(case: &ReplayTarget, options: &ReplayArgs) -> ReplayExports {
@@ -105,16 +112,39 @@ pub(crate) fn replay(
     };
     let differences =
         case.bundle.as_ref().map_or_else(Vec::new, |bundle| warn(case.scenario, bundle, console));
-    let paint = console.paint();
-    let ReplayTarget { scenario, seed, .. } = case;
-    let file = options.seed.as_ref().unwrap_or(&options.what);
-    let again = if case.bundle.is_some() { ReplayHint::File(file) } else { ReplayHint::Seed };
-
     if options.gdb {
         return debugger::replay(&case, options);
     }
-    let copy = explain::node_files::PlannedCopy::of(&case, options)?;
-    let exports = exports_for(&case, options);
+    if !options.json {
+        return Ok(run_and_report(&case, options, &differences, console)?.exit_code);
+    }
+    // The report goes to the error stream, so that the object is the only result.
+    let mut text = Vec::new();
+    let mut buffered = Console { out: &mut text, err: &mut *console.err, colour: false, live: console.live };
+    let result = run_and_report(&case, options, &differences, &mut buffered);
+    console.note_verbatim(&String::from_utf8_lossy(&text));
+    let result = result?;
+    console.print_json(&json::line(&case, options, &result))?;
+    Ok(result.exit_code)
+}
+
+/// Returns the path of the bundle as it was typed, unless a seed is replayed.
+fn bundle_path<'a>(case: &ReplayTarget, options: &'a ReplayArgs) -> Option<&'a str> {
+    case.bundle.is_some().then_some(options.seed.as_deref().unwrap_or(&options.what))
+}
+
+/// Runs the target, writes its exports and prints the report. `differences` are those from the build and the files of its bundle.
+fn run_and_report(
+    case: &ReplayTarget,
+    options: &ReplayArgs,
+    differences: &[String],
+    console: &mut Console<'_>,
+) -> Result<ReplayResult, UserError> {
+    let paint = console.paint();
+    let ReplayTarget { scenario, seed, .. } = *case;
+    let again = bundle_path(case, options).map_or(ReplayHint::Seed, ReplayHint::File);
+    let copy = explain::node_files::PlannedCopy::of(case, options)?;
+    let exports = exports_for(case, options);
     let until = options.until_time()?;
     let plan = case.plan.clone();
     // A deadline cannot follow the machine's load, so it is set only where the events until then are wanted.
@@ -144,18 +174,18 @@ pub(crate) fn replay(
             if let Some(offset) = interrupt::received().and(verdict).map(|event| event.offset) {
                 partial.trace.truncate(offset as usize);
             }
-            print_events(&partial.trace, Some((&case, &partial)), options, console)?;
+            print_events(&partial.trace, Some((case, &partial)), options, console)?;
         }
-        if let Some(code) = interruption("the run was cut short at its last event", console)? {
-            return Ok(code);
+        if let Some(exit_code) = interruption("the run was cut short at its last event", console)? {
+            return Ok(ReplayResult { exit_code, replayed: None, mismatch: None });
         }
         let stuck = crate::engine::campaign::Stuck { scenario, seed, after: options.watchdog };
         console.print(&report::stuck(&stuck, paint, again))?;
-        return Ok(1);
+        return Ok(ReplayResult { exit_code: 1, replayed: None, mismatch: None });
     };
     let mut replayed = replayed?;
-    let mut mismatch = recover_trace(&case, options, &mut replayed)?;
-    let item = known::reviewed_failure(&replayed.outcome).filter(|_| recorded(&case).is_none());
+    let mut mismatch = recover_trace(case, options, &mut replayed)?;
+    let item = known::reviewed_failure(&replayed.outcome).filter(|_| recorded(case).is_none());
     let kind = known::select(scenario, item.as_ref().or(case.kind().as_ref()), &mut replayed.outcome);
     if case.bundle.is_none() && kind.is_some() && !replayed.outcome.activity.tests.is_empty() {
         console.note(&format!(
@@ -189,15 +219,15 @@ pub(crate) fn replay(
         }
     }
     if options.verbose {
-        print_events(&replayed.trace, Some((&case, &replayed)), options, console)?;
+        print_events(&replayed.trace, Some((case, &replayed)), options, console)?;
     }
     let (details, mut explanation) =
-        interrupt::deferred(|| explain::replayed::details(&case, options, &replayed))?;
+        interrupt::deferred(|| explain::replayed::details(case, options, &replayed))?;
     if let (Some(kind), Some(explanation)) = (&kind, &mut explanation) {
         kind.select_explained(explanation);
     }
-    console.print(&(summary(&case, options, &replayed, explanation, paint) + &details))?;
-    if let Some(at) = recorded(&case).filter(|_| replayed.is_cut).and_then(|verdict| verdict.at) {
+    console.print(&(summary(case, options, &replayed, explanation, paint) + &details))?;
+    if let Some(at) = recorded(case).filter(|_| replayed.is_cut).and_then(|verdict| verdict.at) {
         console.note(&format!("note: the bundle recorded a failure at {}\n", explain::seconds(at)));
     }
     if replayed.outcome.broken.is_some() && !options.verbose {
@@ -211,15 +241,15 @@ pub(crate) fn replay(
         }
         None => console.print(&report::kinds::of_run(scenario, &replayed.outcome))?,
     }
-    if let Some(code) = interruption("the verdict above is that of the whole run", console)? {
-        return Ok(code);
+    if let Some(exit_code) = interruption("the verdict above is that of the whole run", console)? {
+        return Ok(ReplayResult { exit_code, replayed: Some(replayed), mismatch });
     }
-    console.print(&explain::pcap::write(&case, options)?)?;
+    console.print(&explain::pcap::write(case, options)?)?;
     if let Some(copy) = copy {
-        console.print(&copy.write(&case, options, &replayed.outcome)?)?;
+        console.print(&copy.write(case, options, &replayed.outcome)?)?;
     }
     if let Some(path) = &options.redact {
-        let bundle = redacted(&case, &replayed)?.without_parameter_values()?;
+        let bundle = redacted(case, &replayed)?.without_parameter_values()?;
         files::write(path, bundle.to_text()?.as_bytes())?;
         console.print(&format!(
             "  redacted     {}: marks of its events, none of their bytes\n",
@@ -227,14 +257,14 @@ pub(crate) fn replay(
         ))?;
     }
     let mut is_another_build_s = false;
-    if let Some(verdict) = recorded(&case).filter(|_| !replayed.is_cut && mismatch.is_none())
+    if let Some(verdict) = recorded(case).filter(|_| !replayed.is_cut && mismatch.is_none())
         && verdict.trace_hash != bundle::hash(replayed.outcome.trace_hash)
     {
-        mismatch = explain(&case, options, verdict, &differences, &replayed, console)?;
+        mismatch = explain_difference(case, options, verdict, differences, &replayed, console)?;
         is_another_build_s = mismatch.is_none();
     }
     if options.check && mismatch.is_none() {
-        mismatch = check_in_time(&case, options)?;
+        mismatch = check_in_time(case, options)?;
         if mismatch.is_none() {
             console.print(if is_another_build_s {
                     "  checked      this build is reproducible, but its trace differs from the bundle's: see above\n"
@@ -244,17 +274,15 @@ pub(crate) fn replay(
             )?;
         }
     }
-    if let Some(mismatch) = mismatch {
-        console.print(&format!("\n{}", report::mismatch(&mismatch, paint, again)))?;
-        return Ok(3);
+    if let Some(mismatch) = &mismatch {
+        console.print(&format!("\n{}", report::mismatch(mismatch, paint, again)))?;
     }
-    if options.check && is_another_build_s {
-        return Ok(3);
-    }
-    Ok(match &replayed.outcome.broken {
+    let exit_code = match &replayed.outcome.broken {
+        _ if mismatch.is_some() || (options.check && is_another_build_s) => 3,
         Some(broken) if broken.violation.invariant == Violation::NONDETERMINISM => 3,
         broken => u8::from(broken.is_some()),
-    })
+    };
+    Ok(ReplayResult { exit_code, replayed: Some(replayed), mismatch })
 }
 
 /// Prints the last line and returns the exit code, if a signal has arrived.
@@ -293,24 +321,6 @@ fn print_events(
     }
     text.push('\n');
     console.print(&text)
-}
-
-/// Runs a plan in a new world, and again in one that has run other seeds of the scenario.
-fn check(scenario: &'static dyn Scenario, seed: u64, plan: &Plan) -> Result<Option<Mismatch>, UserError> {
-    let _step = StatusEntry::step(format!(
-        "checking determinism: seed {seed}, {WARM} other seeds, and seed {seed} again"
-    ));
-    let subject = Subject { scenario, seed, plan };
-    let (outcome, bytes) = subject.record(&mut World::new())?;
-    let mut warm = World::new();
-    for other in (1..=WARM).map(|step| seed.wrapping_add(step)) {
-        // A refusal of another seed is no finding about this one.
-        let _ = execute::plan(scenario, other)
-            .and_then(|plan| Subject { scenario, seed: other, plan: &plan }.run(&mut warm, &mut NoTrace));
-    }
-    let reference = Reference { bytes: Some(&bytes), hash: outcome.trace_hash };
-    let between = "between a run in a new world and one in a world that had run other seeds";
-    rerun::compare(&mut warm, subject, reference, between)
 }
 
 /// Formats the result of a run.
@@ -419,74 +429,4 @@ fn redacted(case: &ReplayTarget, replayed: &Replayed) -> Result<Bundle, UserErro
         None => Bundle::of(case.scenario, case.seed, case.plan.clone(), &replayed.outcome)
             .map(|bundle| of_run(&bundle)),
     }
-}
-
-/// Returns the first event that differs from the run that the bundle recorded; or the reason why it cannot be
-/// determined.
-fn against_recorded(case: &ReplayTarget, replayed: &Replayed) -> (Option<Difference>, &'static str) {
-    let events = case.bundle.as_ref().and_then(|bundle| bundle.events.as_ref());
-    let Some(events) = events else { return (None, "the bundle contains no events") };
-    let words = Descriptions::of(case.scenario, case.seed, &case.plan);
-    match events.compare(&replayed.trace, &words) {
-        Comparison::Different(difference) => (Some(*difference), ""),
-        Comparison::Same => (None, "the events in the bundle are the same"),
-        Comparison::Unreadable(why) => (None, why),
-    }
-}
-
-/// Explains why the trace differs from the one that the bundle recorded: because of the build, or because the run is
-/// not reproducible.
-fn explain(
-    case: &ReplayTarget,
-    options: &ReplayArgs,
-    verdict: &SavedVerdict,
-    differences: &[String],
-    replayed: &Replayed,
-    console: &mut Console<'_>,
-) -> Result<Option<Mismatch>, UserError> {
-    let recorded = verdict.invariant.as_deref().unwrap_or("nothing broken");
-    let here = replayed.outcome.broken.as_ref().map_or("nothing broken", |b| b.violation.invariant.as_str());
-    console.print(&format!(
-        "  the bundle   recorded another trace: {} ({recorded}); here: {here}\n",
-        verdict.trace_hash
-    ))?;
-    if let Some(mismatch) = check_in_time(case, options)? {
-        return Ok(Some(mismatch));
-    }
-    let (difference, why_unknown) = against_recorded(case, replayed);
-    if differences.is_empty() {
-        let between =
-            format!("between the run that the bundle recorded (trace {}) and this one", verdict.trace_hash);
-        return Ok(Some(Mismatch { scenario: case.scenario.name(), seed: case.seed, between, difference }));
-    }
-    let shown = difference.map_or_else(
-        || format!("  the first event that differs is unknown: {why_unknown}\n"),
-        |difference| report::difference(&difference, console.paint()),
-    );
-    if case
-        .bundle
-        .as_ref()
-        .is_some_and(|bundle| BuildIdentity::current().differences(&bundle.build).is_empty())
-    {
-        let files = differences.join("\n    ");
-        console.print(&format!(
-            "\n{shown}\n  this run is reproducible, so the difference comes from:\n    {files}\n"
-        ))?;
-        return Ok(None);
-    }
-    console.print(&format!(
-            "\n{shown}\n  this build is reproducible, so the difference comes from the build\n  to replay the failure, check out the code that recorded it; to check a fix, use `fixed`\n"
-        ),
-    )?;
-    if let Some(checkout) = case.bundle.as_ref().and_then(|bundle| bundle.build.checkout()) {
-        console.print(&format!("  it was       {checkout}\n"))?;
-    }
-    Ok(None)
-}
-
-/// Checks under the watchdog that a run is reproducible.
-fn check_in_time(case: &ReplayTarget, options: &ReplayArgs) -> Result<Option<Mismatch>, UserError> {
-    let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
-    guarded(options.watchdog * 4, move || check(scenario, seed, &plan))?
-        .ok_or_else(|| UserError::new("the check took too long; use a longer --watchdog"))?
 }
