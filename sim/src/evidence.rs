@@ -58,6 +58,17 @@ pub struct SubjectEvidence {
     example: Option<(u64, String)>,
     #[serde(skip_serializing_if = "is_default")]
     doubts: BTreeMap<String, WeighedDoubt>,
+    #[serde(skip_serializing_if = "is_default")]
+    rules: BTreeMap<String, RuleEvidence>,
+}
+
+/// The evidence about one rule of a specification.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RuleEvidence {
+    /// Number of steps that it has checked.
+    pub checks: u64,
+    /// Whether it is turned off, so that its checks are ignored.
+    pub is_off: bool,
 }
 
 /// A reason to distrust a pass.
@@ -113,6 +124,14 @@ impl SubjectEvidence {
         self
     }
 
+    /// Adds to the evidence about a rule.
+    pub fn add_rule(&mut self, name: &str, rule: RuleEvidence) -> &mut Self {
+        let sum = entry(&mut self.rules, name);
+        sum.checks = sum.checks.saturating_add(rule.checks);
+        sum.is_off |= rule.is_off;
+        self
+    }
+
     /// Keeps a line to be shown beside the counts. The sum has that of the lowest seed.
     pub fn quote(&mut self, line: &str) -> &mut Self {
         self.example = Some((0, shortened(line)));
@@ -148,6 +167,11 @@ impl SubjectEvidence {
         &self.counts
     }
 
+    /// Returns the rules by their names.
+    pub fn rules(&self) -> &BTreeMap<String, RuleEvidence> {
+        &self.rules
+    }
+
     /// Returns the [quoted](Self::quote) line, after its seed.
     pub fn example(&self) -> Option<(u64, &str)> {
         self.example.as_ref().map(|(seed, line)| (*seed, line.as_str()))
@@ -156,6 +180,9 @@ impl SubjectEvidence {
     fn merge(&mut self, other: &SubjectEvidence) {
         for (label, number) in &other.counts {
             self.count(label, *number);
+        }
+        for (name, rule) in &other.rules {
+            self.add_rule(name, *rule);
         }
         keep_lowest(&mut self.example, &other.example);
         for (kind, doubt) in &other.doubts {
@@ -199,9 +226,9 @@ impl Evidence {
         self.strict
     }
 
-    /// Says in one line what the scenario leaves untested, and how to ask for it. That is no warning.
-    pub fn set_untested(&mut self, line: String) {
-        self.untested = Some(line);
+    /// States what the scenario leaves untested, and how to ask for it. That is no warning.
+    pub fn set_untested(&mut self, lines: String) {
+        self.untested = Some(lines);
     }
 
     /// Returns what the scenario leaves untested.

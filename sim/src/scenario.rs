@@ -1,5 +1,6 @@
 //! What a campaign needs of a scenario: a plan for each seed, and a scene for each plan.
 
+use crate::canary::{Canary, CanaryRun};
 use crate::known::KnownFailures;
 use crate::plan::{Plan, PlanNumbers};
 use crate::scene::{Probe, Scene};
@@ -90,6 +91,18 @@ pub trait Scenario: Sync {
     /// One sentence that describes what is wrong with the plan, because a saved plan can hold anything.
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String>;
 
+    /// Returns the canaries that a campaign tries after it has held.
+    #[doc(hidden)]
+    fn canaries(&self) -> Vec<Canary> {
+        Vec::new()
+    }
+
+    /// Runs a seed with one of these.
+    #[doc(hidden)]
+    fn run_canary(&self, _canary: Canary, _seed: u64) -> CanaryRun {
+        CanaryRun::NotApplied
+    }
+
     /// Returns this scenario under another name, with the values of `--set`; `None` if it takes none.
     #[doc(hidden)]
     fn with_parameters(
@@ -165,5 +178,13 @@ impl Scenario for Box<dyn Scenario> {
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
         (**self).scene(plan, seed)
+    }
+
+    fn canaries(&self) -> Vec<Canary> {
+        (**self).canaries()
+    }
+
+    fn run_canary(&self, canary: Canary, seed: u64) -> CanaryRun {
+        (**self).run_canary(canary, seed)
     }
 }

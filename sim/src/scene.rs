@@ -71,6 +71,12 @@ pub trait Scene {
         lost.iter().map(|geometry| (*geometry, Vec::new())).collect()
     }
 
+    /// Returns the devices that a canary puts in the place of those of a node that is about to start.
+    #[doc(hidden)]
+    fn sabotaged_devices(&mut self, _node: NodeId) -> Option<Formatted> {
+        None
+    }
+
     /// Whether this damage may strike. A scene refuses damage that would destroy the last good copy of something, or
     /// that no process could ever detect. Not called under [`Atlas::Off`](crate::Atlas::Off). Under
     /// [`Atlas::Minority`](crate::Atlas::Minority) it is called only after the world has made sure that only a

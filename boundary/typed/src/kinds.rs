@@ -4,12 +4,17 @@ use serde::ser::{self, Impossible, Serialize, Serializer};
 use std::fmt;
 
 /// Returns the variant of the first enum in a value. Of a list or a map, only the first entry counts.
-pub(crate) fn first_variant(value: &impl Serialize) -> Option<u32> {
-    value.serialize(VariantSearch).err()?.0
+pub fn first_variant(value: &impl Serialize) -> Option<u32> {
+    value.serialize(VariantSearch::<false>).err()?.0
+}
+
+/// Returns a number for that variant together with those that it wraps, as in `Client(Put(..))`.
+pub fn nested_variants(value: &(impl Serialize + ?Sized)) -> Option<u32> {
+    value.serialize(VariantSearch::<true>).err()?.0
 }
 
 /// A serializer that writes nothing, and ends with an error at the first enum.
-struct VariantSearch;
+struct VariantSearch<const NESTED: bool>;
 
 /// The end of a search; `None` if the value has failed to serialize.
 #[derive(Debug)]
@@ -18,7 +23,7 @@ struct FoundVariant(Option<u32>);
 type SearchStep<T = ()> = Result<T, FoundVariant>;
 
 /// Searches this many further parts of a value.
-struct PartsSearch(usize);
+struct PartsSearch<const NESTED: bool>(usize);
 
 impl fmt::Display for FoundVariant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -44,14 +49,14 @@ macro_rules! constant {
     )*};
 }
 
-impl Serializer for VariantSearch {
+impl<const NESTED: bool> Serializer for VariantSearch<NESTED> {
     type Ok = ();
     type Error = FoundVariant;
-    type SerializeSeq = PartsSearch;
-    type SerializeMap = PartsSearch;
-    type SerializeTuple = PartsSearch;
-    type SerializeTupleStruct = PartsSearch;
-    type SerializeStruct = PartsSearch;
+    type SerializeSeq = PartsSearch<NESTED>;
+    type SerializeMap = PartsSearch<NESTED>;
+    type SerializeTuple = PartsSearch<NESTED>;
+    type SerializeTupleStruct = PartsSearch<NESTED>;
+    type SerializeStruct = PartsSearch<NESTED>;
     type SerializeTupleVariant = Impossible<(), FoundVariant>;
     type SerializeStructVariant = Impossible<(), FoundVariant>;
 
@@ -62,10 +67,10 @@ impl Serializer for VariantSearch {
         serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_u128(u128)
         serialize_f32(f32) serialize_f64(f64) serialize_str(&str) serialize_bytes(&[u8])
     }
-    constant! { PartsSearch = PartsSearch(1); serialize_seq(Option<usize>) }
-    constant! { PartsSearch = PartsSearch(2); serialize_map(Option<usize>) }
+    constant! { PartsSearch<NESTED> = PartsSearch(1); serialize_seq(Option<usize>) }
+    constant! { PartsSearch<NESTED> = PartsSearch(2); serialize_map(Option<usize>) }
     constant! {
-        PartsSearch = PartsSearch(usize::MAX);
+        PartsSearch<NESTED> = PartsSearch(usize::MAX);
         serialize_tuple(usize) serialize_tuple_struct(&str, usize) serialize_struct(&str, usize)
     }
 
@@ -81,8 +86,15 @@ impl Serializer for VariantSearch {
         Err(FoundVariant(Some(index)))
     }
 
-    fn serialize_newtype_variant<T: ?Sized>(self, _: &str, index: u32, _: &str, _: &T) -> SearchStep {
-        Err(FoundVariant(Some(index)))
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        index: u32,
+        _: &str,
+        value: &T,
+    ) -> SearchStep {
+        let inner = if NESTED { nested_variants(value) } else { None };
+        Err(FoundVariant(Some(inner.map_or(index, |inner| inner.wrapping_add(1).rotate_left(8) ^ index))))
     }
 
     fn serialize_tuple_variant(
@@ -112,14 +124,14 @@ impl Serializer for VariantSearch {
 
 macro_rules! search_parts {
     ($($name:ident { $($method:ident($($key:ty)?))* })*) => {$(
-        impl ser::$name for PartsSearch {
+        impl<const NESTED: bool> ser::$name for PartsSearch<NESTED> {
             type Ok = ();
             type Error = FoundVariant;
 
             $(fn $method<T: Serialize + ?Sized>(&mut self, $(_: $key,)? part: &T) -> SearchStep {
                 let Some(rest) = self.0.checked_sub(1) else { return Ok(()) };
                 self.0 = rest;
-                part.serialize(VariantSearch)
+                part.serialize(VariantSearch::<NESTED>)
             })*
 
             fn end(self) -> SearchStep {

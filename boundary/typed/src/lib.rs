@@ -29,6 +29,7 @@ mod timers;
 mod wal;
 
 pub use encoding::{append_encoded, decode, decode_start, encode, encoded_len, sequence_of};
+pub use kinds::{first_variant, nested_variants};
 pub use limits::{MAX_REQUEST, MAX_RESPONSE, SizeLimits};
 pub use links::frame::{is_same_message, message_in};
 pub use links::{LINK_TIMEOUT, LINK_TIMER};
@@ -40,6 +41,6 @@ pub use requests::{PendingRequests, ReplyTo};
 pub use service::{Disposition, MALFORMED_REQUEST, ServingProcess, TypedService, is_administrative};
 pub use shape::TypeShapes;
 pub use stack::{STACK_BYTES, with_large_stack};
-pub use steps::{STEP, decode_step, split_step, step_type_name};
+pub use steps::{STEP, decode_step, split_step, step_type_name, step_variants, variant_of_step};
 pub use timers::ValueTimers;
 pub use wal::{TypedWal, TypedWalEvent};

@@ -132,7 +132,8 @@ pub trait TypedProcess: Sized {
 
     /// Returns a hash of what all nodes of this type agree on once they have converged, or `None` while it recovers.
     ///
-    /// Seeds with `--upgrade-from` compare it between the old and the new build, so every release has to compute it alike.
+    /// Every seed compares it between the healthy members. With `--upgrade-from` those include nodes of the old build, so
+    /// every release has to compute it alike.
     fn state_digest(&self) -> Option<u64> {
         None
     }

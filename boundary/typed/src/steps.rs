@@ -47,33 +47,62 @@ pub fn decode_step<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
 
 /// Returns the name that serde has for an enum or a struct. It is empty for other types, such as tuples.
 pub fn step_type_name<T: DeserializeOwned>() -> &'static str {
-    let mut name = "";
-    _ = T::deserialize(TypeNameProbe(&mut name));
-    name
+    TypeNames::of::<T>().name
 }
 
-/// A deserializer that stores the name of the type that is asked for, and fails.
-struct TypeNameProbe<'a>(&'a mut &'static str);
+/// Returns the names that serde has for the variants of an enum, by their numbers. Other types have none.
+pub fn step_variants<T: DeserializeOwned>() -> &'static [&'static str] {
+    TypeNames::of::<T>().variants
+}
+
+/// Returns the number of the variant of a step's value, if its type is an enum.
+pub fn variant_of_step(value: &[u8]) -> Option<usize> {
+    postcard::take_from_bytes::<u32>(value).ok().map(|(number, _)| number as usize)
+}
+
+/// A deserializer that stores the names of the type that is asked for, and fails.
+#[derive(Default)]
+struct TypeNames {
+    name: &'static str,
+    variants: &'static [&'static str],
+}
+
+impl TypeNames {
+    fn of<T: DeserializeOwned>() -> Self {
+        let mut names = TypeNames::default();
+        _ = T::deserialize(&mut names);
+        names
+    }
+}
 
 /// Defines the methods that get a name, each with the types of its further arguments.
 macro_rules! fail_with_name {
     ($($method:ident($($argument:ty),*))*) => {$(
         fn $method<V: Visitor<'de>>(self, name: &'static str, $(_: $argument,)* _: V) -> postcard::Result<V::Value> {
-            *self.0 = name;
+            self.name = name;
             Err(postcard::Error::WontImplement)
         }
     )*};
 }
 
-impl<'de> Deserializer<'de> for TypeNameProbe<'_> {
+impl<'de> Deserializer<'de> for &mut TypeNames {
     type Error = postcard::Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> postcard::Result<V::Value> {
         Err(postcard::Error::WontImplement)
     }
 
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        variants: &'static [&'static str],
+        _: V,
+    ) -> postcard::Result<V::Value> {
+        *self = TypeNames { name, variants };
+        Err(postcard::Error::WontImplement)
+    }
+
     fail_with_name! {
-        deserialize_enum(&'static [&'static str])
         deserialize_struct(&'static [&'static str])
         deserialize_tuple_struct(usize)
         deserialize_newtype_struct()

@@ -100,8 +100,8 @@ pub(crate) fn command(definition: &ProtocolDefinition, arguments: &[OsString]) -
 fn operands(arguments: &[OsString]) -> Vec<&Path> {
     let is_operand = |pair: &&[OsString]| {
         let (previous, argument) = (pair[0].to_string_lossy(), pair[1].to_string_lossy());
-        let is_complete =
-            previous.contains('=') || ["-v", "--verbose", "--check", "--gdb", "--"].contains(&&*previous);
+        let is_complete = previous.contains('=')
+            || ["-v", "--verbose", "--check", "--gdb", "--json", "--"].contains(&&*previous);
         !argument.starts_with('-') && (!previous.starts_with('-') || is_complete)
     };
     arguments.windows(2).skip(1).filter(is_operand).map(|pair| Path::new(&pair[1])).collect()

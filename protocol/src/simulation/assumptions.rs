@@ -8,6 +8,7 @@ use crate::definition::NodeGroup;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::assumptions::{LastingFault, NodeLimit};
+use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{Fault, FaultDescription, Impairment, NodeOutage, OperatorVerb, Schedule, Target};
 use seedfast_typed::{TypedProcess, TypedService};
@@ -134,7 +135,7 @@ impl ProtocolPlanner<'_> {
         if assumptions.allows_size(size) { size } else { assumptions.sizes[0] }
     }
 
-    /// Says in one line what no seed tests: because a statement rules it out, or for lack of a statement or an old program.
+    /// States what no seed tests: because a statement rules it out, or for lack of a statement or an old program.
     pub(super) fn untested(&self) -> Option<String> {
         let spec = &self.simulation;
         let mut ruled_out: Vec<&str> = spec.cluster_assumptions.iter().map(|stated| stated.age()).collect();
@@ -159,7 +160,18 @@ impl ProtocolPlanner<'_> {
         if spec.old.is_none() {
             clauses.push("upgrades, which need `--upgrade-from`".to_owned());
         }
-        (!clauses.is_empty()).then(|| clauses.join("; "))
+        let families = FaultFamily::DEFAULT.into_iter().chain([FaultFamily::DiskDamage]);
+        let off = families.filter(|family| !spec.processes.faults.families.contains(family));
+        let off: Vec<String> = off.map(|family| format!("`{family:?}`")).collect();
+
+        let mut lines = Vec::new();
+        if !clauses.is_empty() {
+            lines.push(clauses.join("; "));
+        }
+        if !off.is_empty() {
+            lines.push(format!("{}, which `faults` can turn on", off.join(", ")));
+        }
+        (!lines.is_empty()).then(|| lines.join("\n"))
     }
 
     /// Returns the nodes of each type.

@@ -2,6 +2,7 @@
 
 use super::{ClusterState, StateJudge};
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_sim::evidence::{Doubt, SubjectEvidence};
 use seedfast_typed::TypedProcess;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -155,18 +156,29 @@ impl<N: ReplicatedLog> StateJudge for CommitHistory<N> {
         }
         Err(format!("the entries up to index {} were committed, but no node has them all", self.highest))
     }
+
+    fn evidence(&self, evidence: &mut SubjectEvidence) {
+        evidence.count("commits", self.highest).expect("no-commits", self.highest > 0, || {
+            Doubt::new("it has seen no commit", "check `commit_index`, and that the nodes get requests")
+        });
+    }
 }
 
 /// Judges that a node which could be elected holds all commits: Leader Completeness, before the election takes place.
 pub(super) struct ElectableJudge<N: ReplicatedLog> {
     pub(super) history: CommitHistory<N>,
     pub(super) is_electable: fn(NodeId, &N, &ClusterState<'_>) -> bool,
+    /// Whether any node has been electable since the first commit.
+    pub(super) has_seen_electable: bool,
 }
 
 impl<N: ReplicatedLog> StateJudge for ElectableJudge<N> {
     fn after_turn(&mut self, cluster: &ClusterState<'_>) -> Result<(), String> {
         self.history.after_turn(cluster)?;
         for (node, log) in cluster.nodes::<N>().filter(|(node, _)| self.history.recovered.contains(*node)) {
+            if !self.has_seen_electable && self.history.highest > 0 {
+                self.has_seen_electable = (self.is_electable)(node, log, cluster);
+            }
             if let Some(index) = self.history.first_lacking(node, log)
                 && (self.is_electable)(node, log, cluster)
             {
@@ -176,6 +188,15 @@ impl<N: ReplicatedLog> StateJudge for ElectableJudge<N> {
             }
         }
         Ok(())
+    }
+
+    fn evidence(&self, evidence: &mut SubjectEvidence) {
+        self.history.evidence(evidence);
+        if self.history.highest > 0 {
+            evidence.expect("no-electable", self.has_seen_electable, || {
+                Doubt::new("no node was ever electable", "check that its function is true of a leader")
+            });
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use super::SimulationSpec;
 use crate::Protocol;
 use crate::definition::ProtocolDefinition;
 use seedfast_sim::scope::ExplorationScope;
-use seedfast_sim::{KnownFailures, Plan, PlanNumbers, Probe, Scenario, Scene};
+use seedfast_sim::{Canary, CanaryRun, KnownFailures, Plan, PlanNumbers, Probe, Scenario, Scene};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -79,5 +79,13 @@ impl<S> Scenario for Protocol<S> {
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
         self.planner().scene(plan, seed)
+    }
+
+    fn canaries(&self) -> Vec<Canary> {
+        self.planner().applicable_canaries()
+    }
+
+    fn run_canary(&self, canary: Canary, seed: u64) -> CanaryRun {
+        self.planner().run_canary(canary, seed)
     }
 }

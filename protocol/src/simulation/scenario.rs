@@ -3,6 +3,7 @@
 use super::ages::{self, existing_nodes};
 use super::clients::ClientsSetup;
 use super::costs::CostJudge;
+use super::digests::DigestJudge;
 use super::directed::ScriptInbox;
 use super::full_stack::{ClientLinks, SimulatedApplication, WITH_PARKING, WITH_REAL_CLIENT};
 use super::host::LibraryHost;
@@ -17,12 +18,12 @@ use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{Geometry, Media, NodeId, PeerSet};
 use seedfast_campaign::TimeScale;
 use seedfast_harness::sampler::{Draws, environment};
-use seedfast_harness::{FaultBudget, ProcessSpec, ProtocolSearch, add_clients};
+use seedfast_harness::{FaultBudget, ProcessSpec, ProtocolSearch, ValueOrder, add_clients};
 use seedfast_runtime::transport;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{
-    CLUSTER, ClientId, Formatted, HostedRunOptions, KnownFailures, Plan, PlanKey, PlanNumbers, Probe,
-    Scenario, Scene, Turns,
+    CLUSTER, Canary, CanaryRun, ClientId, Formatted, HostedRunOptions, KnownFailures, Plan, PlanKey,
+    PlanNumbers, Probe, Scenario, Scene, Turns,
 };
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -85,6 +86,7 @@ impl ProtocolPlanner<'_> {
         if let Some(clients) = &spec.clients {
             plan.set(PlanKey::OperationsDrawn, clients.operations);
             plan.set(PlanKey::OperationsKept, clients.operations);
+            plan.set(PlanKey::ValueBits, clients.value_bits);
         }
         let schedule = &mut plan.schedule;
         // A message that a real node would drop must not pass here.
@@ -147,6 +149,7 @@ impl Scenario for ProtocolPlanner<'_> {
         // The wait for readiness can extend a run, so a stored plan without this key keeps its trace.
         plan.set(PlanKey::EndsReady, 0);
         plan.set(PlanKey::StrictStorms, 0);
+        plan.set(PlanKey::ComparesDigests, 0);
         // Other judges than those of lines extend a run until they are satisfied.
         if !spec.processes.judges.is_empty() {
             plan.schedule.end += RunPhases::of(spec, &plan).grace;
@@ -169,6 +172,14 @@ impl Scenario for ProtocolPlanner<'_> {
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
         Ok(Box::new(self.protocol_scene(plan, seed)?))
+    }
+
+    fn canaries(&self) -> Vec<Canary> {
+        self.applicable_canaries()
+    }
+
+    fn run_canary(&self, canary: Canary, seed: u64) -> CanaryRun {
+        self.canary_run(canary, seed).unwrap_or(CanaryRun::NotApplied)
     }
 }
 
@@ -243,8 +254,11 @@ impl ProtocolPlanner<'_> {
                 .min(clients.operations.saturating_mul(phases.operations_factor));
             let application =
                 |id: u8| SimulatedApplication::new(self.definition.name, id, &links[usize::from(id)]);
+            let draws = Draws::new(spec.processes.name, seed);
             (clients.factory)(ClientsSetup {
-                draws: Draws::new(spec.processes.name, seed),
+                values: ValueOrder::new(number(plan, PlanKey::ValueBits).min(clients.value_bits), &draws),
+                is_patient: number(plan, PlanKey::PatientClients) > 0,
+                draws,
                 nodes: plan.schedule.nodes,
                 servers: self.definition.servers(founders),
                 stranded: self.stranded_nodes(&plan.schedule),
@@ -263,6 +277,8 @@ impl ProtocolPlanner<'_> {
             observer,
             has_line_judges: !spec.processes.judges.is_empty(),
             has_own_judge: spec.has_own_judge,
+            has_judges: spec.has_judges(),
+            digests: DigestJudge::new(plan.has(&PlanKey::ComparesDigests)),
             definition: self.planned_definition(plan)?,
             faulty_link_timeout: faulty_link_timeout(plan),
             config: NodeConfig {

@@ -5,6 +5,7 @@ use super::assumptions::RecoveringNodes;
 use super::byzantine::{ByzantineNode, LieMaker};
 use super::clients::SimulatedClients;
 use super::costs::CostJudge;
+use super::digests::DigestJudge;
 use super::full_stack::{ClientLinks, StackNode, stored_members};
 use super::messaging::change_link_timeout;
 use super::nodes::{RunningNodes, TYPED_EVENT};
@@ -41,6 +42,8 @@ pub(super) struct ProtocolScene {
     pub(super) has_line_judges: bool,
     /// Whether a judge could read the clocks of the nodes.
     pub(super) has_own_judge: bool,
+    pub(super) has_judges: bool,
+    pub(super) digests: DigestJudge,
     pub(super) definition: ProtocolDefinition,
     pub(super) faulty_link_timeout: Duration,
     pub(super) config: NodeConfig,
@@ -164,6 +167,10 @@ impl Scene for ProtocolScene {
         lost.iter().map(|geometry| (*geometry, Vec::new())).collect()
     }
 
+    fn sabotaged_devices(&mut self, node: NodeId) -> Option<Formatted> {
+        self.lose_disk(node)
+    }
+
     fn reuses_operation_numbers(&self) -> bool {
         true
     }
@@ -258,6 +265,7 @@ impl Scene for ProtocolScene {
         }
         self.running.slot(node).record.borrow_mut().incarnation = incarnation.0;
         if !up {
+            self.digests.note_stop(&self.running, node);
             self.running.slot(node).record.borrow_mut().last_members = Some(self.running.members());
             self.running.stop(node);
             self.budget.stopped(node);
@@ -328,7 +336,8 @@ impl Scene for ProtocolScene {
         let last_progress = of_clients.max(self.operated.as_ref().map_or(0, OperatedCluster::last_progress));
         let settled = self.healed?.as_nanos() + self.observer.grace;
         let deadline = Instant::from_nanos(settled.max(last_progress) + self.recovery);
-        self.outstanding().map(|_| deadline.min(at + self.extension))
+        let is_waiting = self.outstanding().is_some() || self.digests.is_waiting();
+        is_waiting.then(|| deadline.min(at + self.extension))
     }
 
     fn progress(&self) -> Progress {
@@ -377,17 +386,23 @@ impl Scene for ProtocolScene {
             let unit = if self.running.is_cut_short() { "runs cut short" } else { "runs" };
             evidence.of("full stack").count(unit, 1);
         }
-        match &self.clients {
-            // Their checker has counted the late writes as lost.
-            Some(_) if self.was_too_slow() => {}
-            Some(clients) => evidence.merge(clients.evidence()),
-            None if judges.is_empty() && !self.has_line_judges => {
-                let doubt =
-                    Doubt::new("only a panic could have failed a run", "add `clients` or an `invariant`");
-                evidence.of("judges").warn("no-judges", doubt);
-            }
-            None => {}
+        // After a slow run, their checker has counted the late writes as lost.
+        if let Some(clients) = self.clients.as_ref().filter(|_| !self.was_too_slow()) {
+            evidence.merge(clients.evidence());
         }
+        if !self.has_judges {
+            let (what, remedy) = match self.clients {
+                Some(_) => (
+                    "the clients are `unchecked`, so only a stall or a panic could have failed a run",
+                    "give the workload a model, or add an `invariant` or a `specification`",
+                ),
+                None => ("only a panic could have failed a run", "add `clients` or an `invariant`"),
+            };
+            evidence
+                .of("judges")
+                .expect("no-judges", self.digests.has_compared(), || Doubt::new(what, remedy));
+        }
+        self.digests.evidence(evidence);
         self.running.host.evidence(evidence);
         self.running.builds.get().inspect(|builds| builds.evidence(evidence));
         self.budget.evidence(evidence);

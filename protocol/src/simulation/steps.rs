@@ -4,8 +4,8 @@ use crate::specification::{BrokenRule, RuleChecker, RuleTally, Specification, St
 use seedfast_boundary::{NodeId, Output};
 use seedfast_campaign::add_note;
 use seedfast_sim::FailureRecord;
-use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_typed::{STEP, decode_step, split_step, step_type_name};
+use seedfast_sim::evidence::{Doubt, Evidence, RuleEvidence};
+use seedfast_typed::{STEP, decode_step, split_step, step_type_name, step_variants, variant_of_step};
 use std::collections::BTreeSet;
 
 const UNDECODABLE: &str = "use the type of the specification with the same parameters, and without serde's `skip`, `tag` or `flatten`";
@@ -60,8 +60,52 @@ struct StatedSpecification {
     judge: Box<dyn StepJudge>,
     rules: Vec<RuleTally>,
     steps: u64,
+    /// The variants of its steps, each with whether the run has had it.
+    variants: Vec<(&'static str, bool)>,
+    required: &'static [&'static str],
+    page: Option<&'static str>,
     /// Whether it judges nothing, because it lacks the steps of old nodes.
     is_off: bool,
+}
+
+impl StatedSpecification {
+    fn has_seen(&self, variant: &str) -> bool {
+        self.variants.contains(&(variant, true))
+    }
+
+    /// Returns the line for the report of a broken ready rule. A step that a node fails to report looks like a bug.
+    fn advice(&self) -> Option<String> {
+        let page = self.page?;
+        let unseen = self.variants.iter().filter(|(_, is_seen)| !is_seen);
+        let unseen: Vec<_> = unseen.map(|(name, _)| format!("`{name}`")).collect();
+        let lacking =
+            if unseen.is_empty() { String::new() } else { format!("the run had no {}; ", unseen.join(", ")) };
+        Some(format!("\n{lacking}if the nodes are right, check their steps against {page}"))
+    }
+
+    fn add_rules(&self, evidence: &mut Evidence) {
+        let subject = evidence.of(self.name);
+        for &RuleTally { name, is_on, checks } in &self.rules {
+            subject.count(if is_on { "checks" } else { "ignored checks" }, checks);
+            subject.add_rule(name, RuleEvidence { checks, is_off: !is_on });
+        }
+        // Without any step, `no-steps` says it all.
+        if self.steps == 0 {
+            return;
+        }
+        subject.expect("no-checks", self.rules.iter().any(|rule| rule.is_on && rule.checks > 0), || {
+            Doubt::new(
+                "no rule that is turned on has checked a step",
+                "call `require` for the steps that the nodes report, and check that the run has requests",
+            )
+        });
+        for variant in self.required {
+            subject.expect(&format!("no-step-{variant}"), self.has_seen(variant), || {
+                let remedy = format!("report it, as {} describes", self.page.unwrap_or("the specification"));
+                Doubt::new(format!("no node has reported `{variant}`, which its rules need"), remedy)
+            });
+        }
+    }
 }
 
 /// The specifications of a protocol. Each run has a clone.
@@ -75,6 +119,10 @@ pub(super) struct SpecificationSet {
 impl SpecificationSet {
     pub(super) fn is_empty(&self) -> bool {
         self.stated.is_empty()
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.stated.iter().map(|stated| stated.name)
     }
 
     #[track_caller]
@@ -92,6 +140,12 @@ impl SpecificationSet {
                 "`{other}` and `{name}` both take a `{taken}`: give each a type of its own name"
             );
         }
+        let variants = step_variants::<S::Step>();
+        if let Some(unknown) = S::REQUIRED_STEPS.iter().find(|required| !variants.contains(required)) {
+            panic!(
+                "`{name}` requires the step `{unknown}`, which `{step_type}` lacks: name one of {variants:?}"
+            );
+        }
         let judge = Box::new(specification);
         self.stated.push(StatedSpecification {
             name,
@@ -99,6 +153,9 @@ impl SpecificationSet {
             judge,
             rules: RuleTally::all_of::<S>(),
             steps: 0,
+            variants: variants.iter().map(|variant| (*variant, false)).collect(),
+            required: S::REQUIRED_STEPS,
+            page: S::PAGE,
             is_off: false,
         });
     }
@@ -144,6 +201,10 @@ impl SpecificationSet {
             return None;
         }
         stated.steps += 1;
+        if let Some((_, is_seen)) = variant_of_step(value).and_then(|number| stated.variants.get_mut(number))
+        {
+            *is_seen = true;
+        }
         let node = origin.node;
         let Some(verdict) = stated.judge.step(value, &mut RuleChecker { origin, rules: &mut stated.rules })
         else {
@@ -157,6 +218,7 @@ impl SpecificationSet {
             format!("{node} breaks the rule `{rule}` with {step:.200}: {what}"),
         );
         failure.identity.rule = rule.to_owned();
+        failure.remark.extend(stated.advice());
         Some(failure)
     }
 
@@ -178,7 +240,7 @@ impl SpecificationSet {
     }
 
     pub(super) fn evidence(&self, evidence: &mut Evidence) {
-        for StatedSpecification { name, step_type, rules, steps, is_off, .. } in &self.stated {
+        for stated @ StatedSpecification { name, step_type, steps, is_off, .. } in &self.stated {
             if *is_off {
                 let text =
                     format!("not judged, because the old build does not report the same `{step_type}`");
@@ -194,10 +256,7 @@ impl SpecificationSet {
                 };
                 Doubt::new("it has seen no step", remedy)
             });
-            for rule in rules {
-                let label = if rule.is_on { "checks" } else { "ignored checks" };
-                evidence.of(&format!("{name} ({})", rule.name)).count(label, rule.checks);
-            }
+            stated.add_rules(evidence);
         }
     }
 }

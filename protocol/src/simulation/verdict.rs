@@ -53,8 +53,7 @@ impl ProtocolScene {
         }
         let mut state = self.running.state();
         state.impaired = self.excused();
-        let of_digests =
-            || self.running.builds.get()?.judge_digests(&self.running, &state, &self.budget.groups);
+        let of_digests = || self.digests.check(&self.running, &state, &self.budget.groups);
         let of_states = self
             .running
             .judges
@@ -160,6 +159,9 @@ impl ProtocolScene {
         {
             let unexcused = self.unexcused(vec![failure], |_| Some(dependence)).pop();
             self.fail(unexcused)?;
+        } else if self.slow_settings.is_none() {
+            // With slow deployed settings, a recovery may only be late.
+            self.digests.give_up();
         }
 
         // The heartbeats of a run that has waited in vain are no cost of its requests.

@@ -56,6 +56,13 @@ pub trait Specification: Clone + Send + Sync + 'static {
     /// The names of all rules, so that a report can list those that were never checked.
     const RULES: &'static [&'static str];
 
+    /// The variants of [`Step`](Self::Step) without which rules would check too little. A campaign that lacks one is doubtful.
+    const REQUIRED_STEPS: &'static [&'static str] = &[];
+
+    /// The page of the manual that describes the steps of a ready specification.
+    #[doc(hidden)]
+    const PAGE: Option<&'static str> = None;
+
     /// Checks a step of [`rules.node()`](RuleChecker::node), and applies it to the state.
     ///
     /// # Errors

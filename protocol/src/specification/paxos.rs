@@ -409,6 +409,8 @@ where
     type Step = PaxosStep<B, V>;
 
     const NAME: &'static str = "Paxos";
+    const REQUIRED_STEPS: &'static [&'static str] = &["Votes", "Decides"];
+    const PAGE: Option<&'static str> = Some("docs/protocols/paxos-specification.md");
     const RULES: &'static [&'static str] = &[
         OWN_BALLOTS,
         BEGINS_ONCE,

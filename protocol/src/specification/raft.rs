@@ -46,6 +46,8 @@ impl Specification for RaftSpecification {
 
     const NAME: &'static str = "Raft";
 
+    const REQUIRED_STEPS: &'static [&'static str] = RaftStep::REQUIRED;
+    const PAGE: Option<&'static str> = Some("docs/protocols/raft-specification.md");
     const RULES: &'static [&'static str] = &[
         "recovers first",
         "acts in no earlier term",

@@ -1,7 +1,7 @@
 //! The ready judges of a replicated log, on a primary that commits what all nodes have stored.
 
 use crate::steps::panic_of;
-use crate::{violation_of, violations};
+use crate::{violation_of, violations, warnings};
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{NoClients, ReplicatedLog};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ enum MirrorBug {
     LosesLogSilently,
     /// The primary commits an entry that no node has.
     CommitsAhead,
+    NeverCommits,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -78,6 +79,7 @@ impl TypedProcess for Mirror {
                 entries.iter().skip(self.entries.len()).for_each(|entry| _ = self.log.append(*entry));
             }
             MirrorMessage::Entries { .. } => {}
+            MirrorMessage::Stored(_) if self.bug == MirrorBug::NeverCommits => {}
             MirrorMessage::Stored(length) => {
                 self.stored[usize::from(from.0)] = length;
                 let counted = if self.bug == MirrorBug::CommitsAlone { 1 } else { 3 };
@@ -156,4 +158,12 @@ fn a_commit_index_beyond_the_log_is_reported() {
     let protocol = mirrors(MirrorBug::CommitsAhead).faults(&[]);
     let what = violation_of(&protocol, "commits survive restarts");
     assert!(what.contains("but neither an entry nor a snapshot at index "), "{what}");
+}
+
+#[test]
+fn a_judge_that_saw_no_commit_or_no_electable_node_is_doubtful() {
+    let correct = || mirrors(MirrorBug::None).faults(&[]);
+    assert!(warnings(&correct().electable_hold_commits(|node, _: &Mirror, _| node == PRIMARY), 3).is_empty());
+    assert_eq!(warnings(&correct().electable_hold_commits(|_, _: &Mirror, _| false), 3), ["no-electable"]);
+    assert_eq!(warnings(&mirrors(MirrorBug::NeverCommits).faults(&[]), 3), ["no-commits"]);
 }

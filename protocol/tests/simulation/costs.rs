@@ -34,6 +34,7 @@ impl TypedService for AnnouncingNode {
 fn announcing() -> Protocol<AnnouncingNode> {
     Protocol::new("announcing", 3, |_| AnnouncingNode)
         .clients(1, ClientWorkload::unchecked(|_| ()))
+        .allow_warning("no-judges")
         .faults(&[])
         .edit_schedule(|schedule, _| schedule.network = Network::between(1_000_000, 1_000_000))
 }

@@ -2,7 +2,6 @@
 
 use crate::operator::run_with_trace;
 use crate::primary::{Bug, Primary, with_registers};
-use crate::run;
 use expect_test::expect;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_harness::process_cluster::ProcessCluster;
@@ -11,7 +10,7 @@ use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
 use seedfast_protocol::prelude::*;
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::trace::TraceReader;
-use seedfast_sim::{Fault, Schedule, Target, Timed, list_fired_strikes};
+use seedfast_sim::{Fault, NoTrace, PlanKey, Schedule, Target, Timed, World, list_fired_strikes};
 use seedfast_typed::Typed;
 
 const SEEDS: usize = 12;
@@ -76,7 +75,13 @@ fn cluster(edit: ScheduleEdit) -> ProcessCluster {
 fn digests<S: Scenario>(with_edit: impl Fn(ScheduleEdit) -> S) -> String {
     let line = |(name, edit): (&str, ScheduleEdit)| {
         let scenario = with_edit(edit);
-        let hashes = (0..PINNED_SEEDS).flat_map(|seed| run(&scenario, seed).trace_hash.to_le_bytes());
+        let hashes = (0..PINNED_SEEDS).flat_map(|seed| {
+            let mut plan = scenario.plan(seed);
+            // The digests are those of plans without these settings of the clients.
+            plan.workload.retain(|key, _| ![PlanKey::ValueBits, PlanKey::PatientClients].contains(key));
+            let mut scene = scenario.scene(&plan, seed).unwrap();
+            World::new().run(seed, &plan.schedule, &mut *scene, &mut NoTrace).trace_hash.to_le_bytes()
+        });
         format!("{:016x}  {name}\n", xxh3_64(&hashes.collect::<Vec<u8>>()))
     };
     EDITS.map(line).concat()

@@ -33,10 +33,14 @@ pub(crate) struct Gossip {
     pub(crate) highest: u64,
 }
 
-pub(crate) fn gossip(quirk: Quirk, millis: u64) -> Protocol<Gossip> {
+pub(crate) fn unjudged_gossip(quirk: Quirk, millis: u64) -> Protocol<Gossip> {
     let period = Duration::from_millis(millis);
     Protocol::new("gossip", 3, move |_| Gossip { quirk, period, ..Gossip::default() })
         .clients(2, ClientWorkload::unchecked(|draw| draw.unique))
+}
+
+pub(crate) fn gossip(quirk: Quirk, millis: u64) -> Protocol<Gossip> {
+    unjudged_gossip(quirk, millis)
         .converges("equal", |nodes: &[&Gossip]| nodes.iter().all(|node| node.highest == nodes[0].highest))
 }
 
@@ -70,8 +74,12 @@ impl TypedProcess for Gossip {
         }
     }
 
-    fn receive(&mut self, _: NodeId, number: u64, _: &mut Context<'_, Self>) {
+    fn receive(&mut self, _: NodeId, number: u64, cx: &mut Context<'_, Self>) {
         self.doublings = 0;
+        // The request may have gone to a node that is behind.
+        if self.quirk == Quirk::Lazy && number < self.highest {
+            cx.broadcast(&self.highest);
+        }
         self.highest = self.highest.max(number);
     }
 }

@@ -4,16 +4,19 @@
 mod ages;
 mod assumptions;
 mod byzantine;
+mod canaries;
 mod caught;
 mod commands;
 mod commits;
 mod committee;
 mod costs;
+mod digests;
 mod directed;
 mod edits;
 mod gossip;
 mod guild;
 mod handshakes;
+mod inputs;
 mod judges;
 mod lease;
 mod libraries;
@@ -24,6 +27,7 @@ mod operator;
 mod phases;
 mod primary;
 mod production;
+mod ready_steps;
 mod regressions;
 mod seeded;
 mod slow_settings;
@@ -38,6 +42,7 @@ mod triggers;
 mod workloads;
 
 use seedfast_protocol::prelude::*;
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{Outcome, PlanKey, Violation, World};
 
@@ -59,4 +64,16 @@ fn violations(scenario: &dyn Scenario, seeds: u64) -> impl Iterator<Item = Viola
 fn violation_of(scenario: &dyn Scenario, invariant: &str) -> String {
     let found = violations(scenario, 200).find(|violation| violation.invariant == invariant);
     found.unwrap_or_else(|| panic!("no seed violates `{invariant}`")).what
+}
+
+/// Returns the kinds of the warnings that the first seeds have together. They have to hold.
+#[track_caller]
+fn warnings(scenario: &dyn Scenario, seeds: u64) -> Vec<String> {
+    let mut evidence = Evidence::default();
+    for seed in 0..seeds {
+        let outcome = run(scenario, seed);
+        assert_eq!(outcome.broken, None, "seed {seed}");
+        evidence.merge(&outcome.evidence);
+    }
+    evidence.warnings().map(|warning| warning.kind.to_owned()).collect()
 }

@@ -30,6 +30,7 @@ fn entropy() -> [u64; 2] {
 fn gamblers() -> Protocol<Gambler> {
     Protocol::new("gamblers", 3, Gambler::new)
         .clients(1, ClientWorkload::unchecked(|_| sample().0[3]).operations(3))
+        .allow_warning("no-judges")
         .full_stack_percent(30)
 }
 

@@ -102,7 +102,8 @@ fn report(protocol: Protocol<SlowSet>, flags: &str, code: u8) -> String {
 #[track_caller]
 fn is_only_slow(protocol: Protocol<SlowSet>) {
     let text = report(protocol, "--strict", 0);
-    assert!(!text.contains("lost"), "{text}");
+    // Only a canary may have lost a write.
+    assert!(text.lines().all(|line| !line.contains("lost") || line.starts_with("  canaries")), "{text}");
     assert!(text.contains("setting `interval` (") && !text.contains("setting `capacity`"), "{text}");
 }
 

@@ -1,7 +1,7 @@
 //! Steps and specifications, on an election whose votes wait for the log.
 
 use crate::commands::command;
-use crate::{run, seeds_with, violation_of, violations};
+use crate::{run, seeds_with, violation_of, violations, warnings};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{BrokenRule, NoClients, RuleChecker, Specification};
@@ -333,13 +333,41 @@ fn page_data(page: &str) -> String {
 #[test]
 fn a_report_counts_the_checks_of_each_rule() {
     let evidence = run(&election(ElectionBug::None).without_rule(HAS_MAJORITY), 0).evidence;
-    let count = |subject: &str, label: &str| evidence.subjects()[subject].counts()[label];
-    let votes = count("Election (votes once in a term)", "checks");
-    let leads = count("Election (leads with a majority)", "ignored checks");
-    assert!(votes > 0 && leads > 0);
-    assert_eq!(count("Election", "steps"), votes + leads);
-    assert_eq!(count("Election (resigns)", "checks"), 0);
+    let subject = &evidence.subjects()["Election"];
+    let [votes, leads, resigns] = [VOTES_ONCE, HAS_MAJORITY, "resigns"].map(|rule| subject.rules()[rule]);
+    assert!(votes.checks > 0 && !votes.is_off && leads.checks > 0 && leads.is_off);
+    assert_eq!(subject.counts()["steps"], votes.checks + leads.checks);
+    assert_eq!(
+        (subject.counts()["checks"], subject.counts()["ignored checks"]),
+        (votes.checks, leads.checks)
+    );
+    assert_eq!(resigns.checks, 0);
     assert_eq!(evidence.warnings().next(), None);
+}
+
+#[test]
+fn a_campaign_names_only_the_rules_that_no_seed_reached() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    let text = command(election(ElectionBug::None), "run --seeds 0..20 --out", out, 0);
+    assert!(
+        text.contains("not reached  rules of Election: resigns\n") && !text.contains(HAS_MAJORITY),
+        "{text}"
+    );
+    let json = command(election(ElectionBug::None), "run --seeds 0..20 --json --out", out, 0);
+    assert!(json.contains(
+        r#"{"checks":0,"off":false,"rule":"resigns","scenario":"election","specification":"Election"}"#
+    ));
+}
+
+#[test]
+fn a_specification_that_checks_no_rule_is_doubtful() {
+    let all_off = election(ElectionBug::None).without_rule(VOTES_ONCE).without_rule(HAS_MAJORITY);
+    assert_eq!(warnings(&all_off, 3), ["no-checks"]);
+    assert_eq!(
+        warnings(&electors(ElectionBug::None).specification(no_rules::<StartStep>()), 3),
+        ["no-checks"]
+    );
 }
 
 #[test]

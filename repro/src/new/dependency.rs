@@ -15,6 +15,8 @@ pub(super) struct SeedfastDependency {
     pub(super) fetch_step: String,
     /// The versions with which Seedfast is tested. Cargo removes those that the crate does not need.
     pub(super) lock_file: Option<String>,
+    /// Where the manual of that version is.
+    pub(super) manual: String,
     pub(super) advice: String,
 }
 
@@ -30,6 +32,9 @@ impl SeedfastDependency {
         let revision = own_revision();
         Ok(SeedfastDependency {
             keys: format!("git = {}, rev = {}", quoted(url), quoted(&revision)),
+            manual: format!(
+                "`docs/` of cargo's checkout of revision {revision}, which `cargo metadata` locates"
+            ),
             advice: format!("It depends on Seedfast at {revision}, which that repository must have.\n"),
             ..Self::default()
         })
@@ -62,6 +67,7 @@ impl SeedfastDependency {
                 .replace("@REVISION@", &head_of(&checkout).unwrap_or_else(own_revision))
                 .replace("\"@CHECKOUT@\"", &quoted(path)),
             lock_file: std::fs::read_to_string(checkout.join("Cargo.lock")).ok(),
+            manual: format!("`{path}/docs/`"),
             advice,
         })
     }

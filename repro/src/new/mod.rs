@@ -13,6 +13,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 const MANIFEST: &str = include_str!("../../template/Cargo.toml.in");
+const INSTRUCTIONS: &str = include_str!("../../template/AGENTS.md.in");
 const WORKFLOW: &str = ".github/workflows/simulation.yml";
 
 /// Maximum length of a name, as on crates.io.
@@ -22,7 +23,7 @@ const RESERVED: &str = concat!(
     "Self abstract as async await become box break const continue crate do dyn else enum extern false ",
     "final fn for gen if impl in let loop macro match mod move mut override priv pub ref return self ",
     "static struct super trait true try type typeof unsafe unsized use virtual where while yield alloc ",
-    "core proc_macro std test build deps examples incremental serde ",
+    "core proc_macro std test build deps examples incremental proptest serde ",
 );
 
 #[derive(clap::Args)]
@@ -61,11 +62,13 @@ pub(crate) fn run(args: &NewCrateArgs, console: &mut Console<'_>) -> Result<u8, 
         .replace("      # @FETCH@\n", &dependency.fetch_step);
     // The setting for a dependency with the same name would leave this crate unoptimised too.
     let manifest = MANIFEST.replace(&format!("\n{name}.opt-level = 0"), "");
+    let instructions = INSTRUCTIONS.replace("@NAME@", name).replace("@MANUAL@", &dependency.manual);
     let mut files = vec![
         ("Cargo.toml", manifest.replace("@NAME@", name).replace("@SOURCE@", &dependency.keys)),
         ("src/main.rs", include_str!("../../template/src/main.rs").replace("@NAME@", name)),
         ("src/node.rs", include_str!("../../template/src/node.rs").to_owned()),
         ("src/simulation.rs", include_str!("../../template/src/simulation.rs").to_owned()),
+        ("AGENTS.md", instructions),
         (".gitignore", "/target\n/seedfast-failures\n".to_owned()),
         (WORKFLOW, workflow),
     ];
@@ -82,7 +85,8 @@ pub(crate) fn run(args: &NewCrateArgs, console: &mut Console<'_>) -> Result<u8, 
     })?;
 
     let mut text =
-        format!("Created {shown}, with a protocol in src/node.rs and its tests in src/simulation.rs.\n\n");
+        format!("Created {shown}, with a protocol in src/node.rs and its tests in src/simulation.rs.\n");
+    text += "AGENTS.md shows a coding agent how to test another protocol.\n\n";
     text += &format!("  cd {shown}\n");
     text += "  cargo test            # the first build takes a few minutes\n";
     text += "  cargo run -- run      # searches further seeds\n";

@@ -31,6 +31,15 @@ pub(crate) struct VersionedValue {
     pub(crate) value: Option<u64>,
 }
 
+impl VersionedValue {
+    /// Returns the contents after a write. Its contract: they are newer, whatever the two values are.
+    pub(crate) fn overwritten(self, value: u64) -> Self {
+        let next = VersionedValue { version: self.version + 1, value: Some(value) };
+        debug_assert!(next > self, "{next:?} would not replace {self:?}");
+        next
+    }
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum QuorumMessage {
     Query { round: u64, key: u64 },
@@ -106,9 +115,7 @@ impl RegisterNode {
             NodeRequest::Get(_) if round.is_storing => {
                 return cx.respond(round.client, &NodeResponse::Value(round.contents.value));
             }
-            NodeRequest::Put(_, value) => {
-                VersionedValue { version: round.contents.version + 1, value: Some(value) }
-            }
+            NodeRequest::Put(_, value) => round.contents.overwritten(value),
             // A read stores what it has found, or a later read could return an older value.
             NodeRequest::Get(_) => round.contents,
         };

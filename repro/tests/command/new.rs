@@ -45,6 +45,17 @@ fn a_crate_depends_on_a_checkout_or_on_a_repository() {
 }
 
 #[test]
+fn the_instructions_for_agents_name_pages_that_exist() {
+    let scratch = Scratch::new("new-agents");
+    new(scratch.path(), &["my-store"]).exits(0).prints("AGENTS.md");
+    let instructions = read_text(scratch.file("my-store/AGENTS.md"));
+    let quoted: Vec<&str> = instructions.split('`').skip(1).step_by(2).collect();
+    let manual = Path::new(&scratch.file("my-store")).join(quoted[0]);
+    let pages: Vec<_> = quoted.iter().filter(|text| text.starts_with("protocols/")).collect();
+    assert!(pages.len() > 3 && pages.iter().all(|page| manual.join(page).is_file()), "{instructions}");
+}
+
+#[test]
 fn a_crate_with_the_name_of_an_unoptimised_dependency_is_optimised() {
     let scratch = Scratch::new("new-namesake");
     new(scratch.path(), &["ron"]).exits(0);

@@ -5,7 +5,7 @@ use crate::context::WorldContext;
 use crate::disk::{ArmedFault, SuspectState, SyncFate};
 use crate::draw::{KeyedDraws, Purpose};
 use crate::effects::Effect;
-use crate::scene::{Damage, DamageKind, Scene};
+use crate::scene::{Damage, DamageKind, Formatted, Scene};
 use crate::schedule::{Atlas, Fault, Place};
 use seedfast_boundary::{DeviceId, Failure, Geometry, NodeId, Range, Step};
 
@@ -358,6 +358,18 @@ impl StorageModel {
         self.nodes[n].install_devices(&devices);
         self.damaged |= 1 << n;
         cx.effects.count(Effect::DeviceLost);
+    }
+
+    /// Gives `n` other devices between two incarnations. No write of the last one may land on them.
+    pub(crate) fn swap_devices(
+        &mut self,
+        n: usize,
+        incarnation: u32,
+        devices: &Formatted,
+        cx: &mut WorldContext,
+    ) {
+        self.lose_power(n, incarnation, cx);
+        self.nodes[n].install_devices(devices);
     }
 
     /// Marks an operation as failed; the failure is reported as soon as none of its writes is in flight.

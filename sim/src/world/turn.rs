@@ -24,6 +24,9 @@ impl World {
         if !self.nodes[n].may_start() || scene.is_switched_off(id) {
             return;
         }
+        if let Some(devices) = scene.sabotaged_devices(id) {
+            self.storage.swap_devices(n, self.nodes[n].incarnation(), &devices, &mut self.cx);
+        }
         self.cx.status.attribute_panics(Some(id.0));
         let process = match scene.process_host() {
             Some(host) => {

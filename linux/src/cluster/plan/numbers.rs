@@ -88,6 +88,7 @@ impl Cluster {
                     PlanKey::TestTemplate,
                     PlanKey::UnsyncedBoot,
                     PlanKey::OutlastClients,
+                    PlanKey::ValueBits,
                 ]
                 .contains(name)
                     || REVISIONS.contains(name),

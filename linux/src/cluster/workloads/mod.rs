@@ -12,10 +12,10 @@ use crate::cluster::plan::{instances_key, nanos};
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{ProgramRole, ReadySign};
 use run::WorkloadRun;
-use seedfast_harness::WorkloadSource;
 use seedfast_harness::printed::ModelJudge;
 use seedfast_harness::sampler::Draws;
 use seedfast_harness::workloads::ReadyWorkload;
+use seedfast_harness::{ValueOrder, WorkloadSource};
 use seedfast_sim::{Plan, PlanKey};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -56,8 +56,10 @@ impl Cluster {
 
     /// Returns the numbers that workloads add to a plan, with the values that they have before shrinking.
     pub(crate) fn workload_numbers(&self) -> impl Iterator<Item = (PlanKey, u64)> {
-        self.workloads()
-            .flat_map(|(program, workload)| operations_keys(program).map(|key| (key, workload.operations)))
+        self.workloads().flat_map(|(program, workload)| {
+            let operations = operations_keys(program).map(|key| (key, workload.operations));
+            operations.into_iter().chain([(PlanKey::ValueBits, ValueOrder::ADAPTER_BITS)])
+        })
     }
 
     /// Returns the time after the heal that the workloads may spend waiting.
@@ -91,6 +93,7 @@ impl Cluster {
                     clients,
                     window,
                     drawn.saturating_sub(kept)..drawn,
+                    ValueOrder::new(plan.get(&PlanKey::ValueBits).unwrap_or_default(), &draws),
                 ),
                 clients,
                 prepared: 0,

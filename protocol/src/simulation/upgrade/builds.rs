@@ -4,9 +4,8 @@ use super::process::{OldNodeProcess, ProgramLink};
 use super::{DeployedBuild, NodeReports, Rollback};
 use crate::NodeConfig;
 use crate::definition::{InspectableProcess, ProtocolDefinition};
-use crate::simulation::ClusterState;
 use crate::simulation::members::listed;
-use crate::simulation::nodes::{NodePhase, RunningNodes, TYPED_EVENT};
+use crate::simulation::nodes::{RunningNodes, TYPED_EVENT};
 use crate::simulation::planner::ProtocolPlanner;
 use crate::turns::call;
 use crate::turns::description::key;
@@ -20,7 +19,6 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-const DIGESTS: &str = "state digests agree";
 /// The chance of an open burst, in parts per million, from which old nodes keep the bursts of the world. A quarter of the seeds have it.
 const OPEN_BURSTS: u32 = 375_000;
 
@@ -39,9 +37,6 @@ struct RolloutProgress {
     upgrades: u64,
     rollbacks: u64,
     dropped_messages: u64,
-    compared_digests: u64,
-    /// Whether a new node had a digest, and an old one had none.
-    lacks_old_digest: bool,
     /// Whether the run has ended while it waited for something that old nodes cannot do.
     is_undecided: bool,
 }
@@ -256,38 +251,6 @@ impl RunBuilds {
         is_between_builds
     }
 
-    /// Compares the digests of the healthy members of each type.
-    pub(in crate::simulation) fn judge_digests(
-        &self,
-        nodes: &RunningNodes,
-        state: &ClusterState<'_>,
-        groups: &[PeerSet],
-    ) -> Option<FailureRecord> {
-        let digest_of = |node: NodeId| {
-            let slot = Some(nodes.slot(node)).filter(|slot| slot.phase.get() == NodePhase::Running)?;
-            Some((node, slot.borrow().state_digest()?))
-        };
-        for group in groups {
-            let healthy = group.and(state.members()).and_not(state.impaired);
-            let digests: Vec<(NodeId, u64)> = healthy.iter().filter_map(digest_of).collect();
-            if let Some([(one, own), (other, theirs)]) =
-                digests.array_windows().find(|[one, other]| one.1 != other.1)
-            {
-                return Some(FailureRecord::new(
-                    DIGESTS,
-                    format!("{one} has the digest {own:x}, and {other} has {theirs:x}"),
-                ));
-            }
-            let of_old = digests.iter().filter(|(node, _)| self.old_nodes().contains(*node)).count();
-            let running_old = healthy.and(state.running()).and(self.old_nodes());
-            self.update(|progress| {
-                progress.compared_digests += of_old as u64;
-                progress.lacks_old_digest |= digests.len() > of_old && running_old.len() > of_old;
-            });
-        }
-        None
-    }
-
     /// Whether a run has waited in vain only for what old nodes are unable to do: to serve a new kind of request, or to
     /// join a cluster that has completed its upgrade.
     pub(in crate::simulation) fn excuses(&self, failure: &FailureRecord, members: PeerSet) -> bool {
@@ -321,16 +284,6 @@ impl RunBuilds {
         between.count("upgrades", progress.upgrades).count("rollbacks", progress.rollbacks);
         between.count("undecodable messages", progress.dropped_messages);
         between.count("undecodable requests", self.link.refused_requests.get());
-        if progress.compared_digests > 0 {
-            evidence.of(DIGESTS).count("checks of old nodes", progress.compared_digests);
-        }
-        if progress.lacks_old_digest {
-            add_note(
-                evidence,
-                DIGESTS,
-                "it sees only the new nodes, because the old build has no `state_digest`",
-            );
-        }
         if progress.is_undecided {
             let text = "not judged where it needed a request that old nodes lack, or an old node in an upgraded cluster";
             add_note(evidence, "progress", text).count("seeds", 1);

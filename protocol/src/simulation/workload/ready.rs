@@ -14,7 +14,7 @@ use seedfast_sim::{FailureRecord, Nanos};
 use std::sync::Arc;
 
 /// The judge that requires acknowledged writes in the final reads.
-pub(super) const DURABILITY: &str = "durability";
+pub(crate) const DURABILITY: &str = "durability";
 /// The first pause after a final operation was in vain. It doubles at most five times.
 const SETBACK_PAUSE: Nanos = 20 * MILLI;
 /// The final reads count as progress up to this multiple of the operations. A queue that never empties is a stall.
@@ -71,6 +71,7 @@ impl<Q, R> ReadySource<Q, R> {
             setup.clients,
             setup.phases.window,
             setup.operations.clone(),
+            setup.values,
         );
         let phase =
             if settings.kind == WorkloadKind::Bank { ReadyPhase::Setup } else { ReadyPhase::Operations };
@@ -223,6 +224,13 @@ impl<Q, R> RequestSource<Q, R> for ReadySource<Q, R> {
 
     fn is_reading(&self, client: usize) -> Option<bool> {
         self.clients[client].pending.as_ref().map(|request| !request.is_write())
+    }
+
+    fn may_get(&self, client: usize, response: &R) -> bool {
+        let kind = self.settings.kind;
+        let fits = |request| (self.mapping.returned)(response).result(kind, request).is_some();
+        // Earlier balances have the right sum, which is all that the model of a bank requires.
+        kind != WorkloadKind::Bank && self.clients[client].pending.as_ref().is_some_and(fits)
     }
 
     fn extra(&mut self, client: usize) -> Q {

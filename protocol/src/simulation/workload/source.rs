@@ -47,6 +47,9 @@ pub(crate) trait RequestSource<Q, R> {
         None
     }
 
+    /// Whether a canary may give this response to the pending request of a client.
+    fn may_get(&self, client: usize, response: &R) -> bool;
+
     /// Returns a further request, if possible a write, once all clients are done. It is no part of the history.
     fn extra(&mut self, client: usize) -> Q;
 

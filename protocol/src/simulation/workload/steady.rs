@@ -93,6 +93,10 @@ impl<Q, R> RequestSource<Q, R> for SteadySource<Q, R> {
         self.workload.is_reading(client)
     }
 
+    fn may_get(&self, client: usize, response: &R) -> bool {
+        self.working > 0 && self.workload.may_get(client, response)
+    }
+
     fn extra(&mut self, client: usize) -> Q {
         self.workload.extra(client)
     }

@@ -69,6 +69,10 @@ impl<T, P, Q, R> RequestSource<P, R> for WrappedSource<T, P, Q, R> {
         self.inner.is_reading(client)
     }
 
+    fn may_get(&self, client: usize, response: &R) -> bool {
+        self.inner.may_get(client, response)
+    }
+
     fn extra(&mut self, client: usize) -> P {
         let request = self.inner.extra(client);
         self.wrap(client, request)

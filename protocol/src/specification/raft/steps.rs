@@ -95,3 +95,9 @@ pub enum RaftStep {
         index: u64,
     },
 }
+
+impl RaftStep {
+    /// The steps that every Raft has.
+    pub(super) const REQUIRED: &[&str] =
+        &["Recovers", "Votes", "Leads", "Appends", "Acknowledges", "Commits"];
+}

@@ -50,7 +50,7 @@ const FORMAT_WITH_COSTS: &str = "seedfast campaign, format 7";
 /// The format whose failures have bundles of format 8.
 const FORMAT_WITH_UPGRADES: &str = "seedfast campaign, format 8";
 /// The format whose failures have their plans as bundles write them, and may have `lacks_new_process`.
-/// Its warnings count without `strict`.
+/// It adds `canaries` and the `rules` of evidence, and its warnings count without `strict`.
 const NEWEST_FORMAT: &str = "seedfast campaign, format 9";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,6 +3,7 @@
 pub(crate) mod behaviours;
 pub(crate) mod board;
 pub mod campaign;
+pub(crate) mod canaries;
 pub(crate) mod collect;
 pub(crate) mod confirmation;
 mod kept_timeouts;

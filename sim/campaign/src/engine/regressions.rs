@@ -173,7 +173,11 @@ impl Campaign {
         {
             return Ok(CampaignState { is_complete: true, ..state });
         }
-        self.proceed(state, tick, keep)
+        let mut state = self.proceed(state, tick, keep)?;
+        if regressions.iter().all(|tried| tried.failure().is_none()) {
+            self.run_canaries(&mut state);
+        }
+        Ok(state)
     }
 
     fn try_regression(

@@ -2,6 +2,7 @@
 //! on the order of their results.
 
 use crate::base::names::hexadecimal;
+use crate::engine::canaries::CanaryTally;
 use crate::explore::requests::tally::RequestTally;
 use crate::run::known::KnownTally;
 use seedfast_sim::Outcome;
@@ -70,6 +71,9 @@ pub struct Tally {
     /// What became of the faults at requests.
     #[serde(default, skip_serializing_if = "RequestTally::is_empty")]
     pub requests: RequestTally,
+    /// What became of the canaries, once the campaign has held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canaries: Option<CanaryTally>,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -114,6 +118,7 @@ impl Tally {
         self.evidence.merge(&other.evidence);
         self.known.merge(&other.known);
         self.requests.merge(&other.requests);
+        self.canaries = self.canaries.iter().chain(&other.canaries).min_by_key(|tally| tally.rank()).cloned();
         self.unlisted += other.unlisted;
         for (name, frequency) in &other.effects {
             entry(&mut self.effects, name).merge(*frequency);

@@ -64,7 +64,10 @@ impl Conclusion {
         Conclusion { behaviours, ..Conclusion::new(campaign.findings(state), refusals, effort) }
     }
 
-    pub(crate) fn new(findings: Findings, refusals: Refusals, effort: String) -> Self {
+    pub(crate) fn new(mut findings: Findings, refusals: Refusals, effort: String) -> Self {
+        for (_, tally) in &mut findings.scenarios {
+            report::canaries::add_warning(tally);
+        }
         Conclusion {
             findings,
             refusals,
@@ -121,6 +124,11 @@ impl Conclusion {
     /// Returns what reports call one run.
     pub(crate) fn noun(&self) -> &'static str {
         self.hint().noun()
+    }
+
+    /// Returns the words that assign a line to a scenario, if there are several.
+    pub(super) fn place(&self, scenario: &str) -> String {
+        if self.findings.scenarios.len() > 1 { format!(" ({scenario})") } else { String::new() }
     }
 
     /// Returns the numbers of the runs that reports name.

@@ -36,7 +36,10 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
     for line in super::time_scale::of_campaign(conclusion) {
         let _ = writeln!(text, "  time scale: {line}");
     }
-    if let Some(line) = super::summary::untested(conclusion) {
+    for line in super::canaries::lines(conclusion) {
+        let _ = writeln!(text, "  canaries: {line}");
+    }
+    for line in super::untested::lines(conclusion) {
         let _ = writeln!(text, "  not tested: {line}");
     }
     for line in super::notes::of_campaign(conclusion) {

@@ -1,5 +1,6 @@
 //! Formats what the judges examined, and the warnings that follow from it.
 
+use super::canaries::NO_CATCH;
 use super::kinds::pasteable;
 use super::notes::{self, NOTE_SUBJECT};
 use super::warning_class::{NO_SEEDS, STALE_REGRESSION, Strictness, WarningClass};
@@ -9,7 +10,7 @@ use crate::run::known::TO_REVIEW;
 use crate::store::scenario_files;
 use seedfast_harness::warnings::FAULTS;
 use seedfast_harness::{ROLE_SUBJECT, RULE_SUBJECT};
-use seedfast_sim::evidence::{Evidence, EvidenceWarning, SubjectEvidence, names_warning};
+use seedfast_sim::evidence::{Evidence, EvidenceWarning, RuleEvidence, SubjectEvidence, names_warning};
 use seedfast_sim::sorting::SharedSort;
 use serde_json::{Map, Value, json};
 use std::fmt::Write as _;
@@ -95,7 +96,7 @@ pub(crate) fn paragraphs(warnings: &[ScenarioWarning<'_>], noun: &str, paint: Pa
     let mut text = String::new();
     for one @ ScenarioWarning { scenario, warning, .. } in warnings {
         let EvidenceWarning { subject, kind, seed, doubt, .. } = warning;
-        let has_run = !matches!(*kind, STALE_REGRESSION | NO_SEEDS);
+        let has_run = !matches!(*kind, STALE_REGRESSION | NO_SEEDS | NO_CATCH);
         let run = if has_run { format!(", {noun} {seed}") } else { String::new() };
         let place = paint.dim(&format!("({kind}; {scenario}{run})"));
         let _ = writeln!(text, "{}  {}: {}  {place}", paint.bad("WARNING"), paint.bold(subject), doubt.what);
@@ -144,6 +145,10 @@ pub(crate) fn table(title: &str, evidence: &Evidence, noun: &str, paint: Paint) 
     let mut text = format!("  {}\n", paint.bold(title));
     for (name, subject) in rows {
         let _ = writeln!(text, "  {name:width$}  {}", counts(name, subject));
+        for (rule, RuleEvidence { checks, is_off }) in subject.rules() {
+            let noun = if *is_off { "ignored check" } else { "check" };
+            let _ = writeln!(text, "  {:width$}  {rule}: {}", "", count(*checks, noun));
+        }
         if let Some((seed, line)) = subject.example() {
             let _ = writeln!(text, "  {:width$}  {}", "", paint.dim(&format!("{noun} {seed}: {line}")));
         }

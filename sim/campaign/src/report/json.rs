@@ -100,6 +100,8 @@ fn object(conclusion: &Conclusion) -> Value {
             .collect::<Vec<_>>(),
     });
     fields["review"] = super::review::items(conclusion).iter().map(super::review::ReviewItem::json).collect();
+    fields["canaries"] = super::canaries::json(conclusion).into();
+    fields["rules"] = super::rules::json(conclusion).into();
     fields["behaviours"] = conclusion.behaviours.as_ref().map(super::behaviours::json).into();
     if let Some(coverage) = &conclusion.coverage {
         fields["exploration"] = coverage.json();
@@ -151,7 +153,7 @@ fn tally(tally: &Tally, wall: Duration) -> Value {
         "probes": times(&tally.probes),
         "efficacy": efficacy,
         "evidence": evidence::json(&tally.evidence),
-        "not_tested": tally.evidence.untested(),
+        "not_tested": super::untested::joined(tally),
         "notes": super::notes::json(&tally.evidence),
         "time_scale": super::time_scale::json(&tally.evidence),
         "cost": costs::cost_json(&tally.evidence),

@@ -3,6 +3,7 @@
 
 pub(crate) mod annotate;
 mod behaviours;
+mod canaries;
 pub(crate) mod conclusion;
 mod costs;
 mod counters;
@@ -17,8 +18,10 @@ pub(crate) mod page;
 mod regressions;
 pub(crate) mod requests;
 pub(crate) mod review;
+mod rules;
 mod summary;
 pub(crate) mod time_scale;
+mod untested;
 pub(crate) mod usage;
 pub(crate) mod warning_class;
 

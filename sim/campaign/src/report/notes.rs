@@ -49,7 +49,7 @@ pub(super) fn of_campaign(conclusion: &Conclusion) -> Vec<String> {
     all
 }
 
-pub(super) fn json(evidence: &Evidence) -> Vec<Value> {
+pub(crate) fn json(evidence: &Evidence) -> Vec<Value> {
     let fields = |ReportNote { subject, text, seed, evidence }| json!({ "subject": subject, "text": text, "seed": seed, "counts": evidence.counts() });
     notes(evidence).map(fields).collect()
 }

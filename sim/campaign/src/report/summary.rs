@@ -1,7 +1,9 @@
 //! A campaign on one screen: what ran, which faults struck, what was checked, and the warnings.
 
 use super::conclusion::Conclusion;
-use super::{behaviours, costs, effects, evidence, notes, regressions, requests, time_scale};
+use super::{
+    behaviours, canaries, costs, effects, evidence, notes, regressions, requests, rules, time_scale, untested,
+};
 use crate::base::duration::human;
 use crate::base::text::{Paint, clipped, count, grouped, wrapped};
 use crate::engine::campaign::Findings;
@@ -18,6 +20,8 @@ const WARNING_LINES: usize = 7;
 const COST_LINES: usize = 5;
 /// Maximum number of further lines for their time scales.
 const SCALE_LINES: usize = 3;
+/// Maximum number of further lines for their canaries, and for what they leave untested.
+const UNTESTED_LINES: usize = 6;
 /// Maximum number of characters of a row.
 const WIDTH: usize = 200;
 
@@ -72,18 +76,19 @@ pub(super) fn text(conclusion: &Conclusion, paint: Paint) -> String {
         }
         let curve = conclusion.behaviours.iter().map(behaviours::sentence).collect();
         lines.extend(labelled("behaviours", curve, paint));
-        let unreached = labelled("not reached", unreached(conclusion), paint);
+        let mut unreached = unreached(conclusion);
         let room = SUMMARY_LINES - 1 - lines.len() - unreached.len() - warnings.len().min(WARNING_LINES);
         lines.extend(labelled("checked", checked(conclusion, room), paint));
+        lines.extend(labelled("canaries", at_most(UNTESTED_LINES, canaries::lines(conclusion)), paint));
         lines.extend(costs::lines(conclusion, COST_LINES, paint));
-        let mut scales = time_scale::of_campaign(conclusion);
-        if scales.len() > SCALE_LINES {
-            let omitted = scales.split_off(SCALE_LINES - 1).len();
-            scales.push(format!("and {omitted} more, which --verbose lists"));
-        }
-        lines.extend(labelled("time scale", scales, paint));
-        lines.extend(unreached);
-        lines.extend(labelled("not tested", Vec::from_iter(untested(conclusion)), paint));
+        lines.extend(labelled(
+            "time scale",
+            at_most(SCALE_LINES, time_scale::of_campaign(conclusion)),
+            paint,
+        ));
+        unreached.extend(rules::unreached(conclusion));
+        lines.extend(labelled("not reached", unreached, paint));
+        lines.extend(labelled("not tested", at_most(UNTESTED_LINES, untested::lines(conclusion)), paint));
         lines.extend(labelled("note", notes::of_campaign(conclusion), paint));
     }
     lines.push(String::new());
@@ -104,12 +109,12 @@ fn faults(conclusion: &Conclusion) -> Vec<String> {
     wrapped(&items, FAULT_LINES)
 }
 
-/// Returns what the first scenario that lacks an assumption leaves untested. An exploration states its own scope.
-pub(super) fn untested(conclusion: &Conclusion) -> Option<String> {
-    let scenarios = &conclusion.findings.scenarios;
-    let (name, line) = scenarios.iter().find_map(|(name, tally)| Some((name, tally.evidence.untested()?)))?;
-    let place = if scenarios.len() > 1 { format!(" ({name})") } else { String::new() };
-    conclusion.coverage.is_none().then(|| format!("{line}{place}"))
+fn at_most(limit: usize, mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > limit {
+        let omitted = lines.split_off(limit - 1).len();
+        lines.push(format!("and {omitted} more, which --verbose lists"));
+    }
+    lines
 }
 
 fn unreached(conclusion: &Conclusion) -> Vec<String> {
@@ -126,7 +131,7 @@ fn checked(conclusion: &Conclusion, most: usize) -> Vec<String> {
     let mut subjects = Vec::new();
     let mut silent = Vec::new();
     for (scenario, tally) in scenarios.iter().filter(|(_, tally)| tally.seeds > 0) {
-        let place = if scenarios.len() > 1 { format!(" ({scenario})") } else { String::new() };
+        let place = conclusion.place(scenario);
         let before = subjects.len();
         subjects
             .extend(evidence::counted(&tally.evidence).map(|(name, subject)| (name, subject, place.clone())));

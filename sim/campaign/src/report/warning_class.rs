@@ -1,5 +1,6 @@
 //! Decides which warnings make a result `DOUBTFUL`.
 
+use super::canaries::NO_CATCH;
 use crate::run::known::TO_REVIEW;
 use seedfast_harness::warnings::FAULTS;
 use seedfast_sim::evidence::Evidence;
@@ -51,7 +52,7 @@ impl WarningClass {
             "near-match" | "long-key" | "not-a-number" | "unread-line" | "incomplete-history" => {
                 Self::Observed
             }
-            "no-judges" | "not-administrative" | "lie-panics" => Self::Observed,
+            "no-judges" | "no-digest" | "not-administrative" | "lie-panics" => Self::Observed,
             // The description rules these faults out. Under another subject, a limit has withheld those drawn so far.
             "idle-faults" if subject == FAULTS => Self::Observed,
 
@@ -62,7 +63,8 @@ impl WarningClass {
             "no-match" | "no-output" | "no-comparison" | "no-steps" => Self::Unjudged,
             "no-operations" | "empty-reads" | "unchecked" | "operations-discarded" => Self::Unjudged,
             "short-clients" | "mostly-known" | "undecided" | "nothing-decided" => Self::Unjudged,
-            _ if kind.starts_with("no-successful-") => Self::Unjudged,
+            NO_CATCH | "no-checks" | "no-commits" | "no-electable" | "no-contention" => Self::Unjudged,
+            _ if kind.starts_with("no-successful-") || kind.starts_with("no-step-") => Self::Unjudged,
 
             "never-struck" | "no-holder" | "no-quiet" | "idle-faults" => Self::Unreached,
             "no-changes" | "no-lies" | "never-succeeded" | "never-true" => Self::Unreached,

@@ -201,6 +201,12 @@ impl Judges {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// Returns the names of the judges that have no deadline.
+    #[doc(hidden)]
+    pub fn names_without_deadline(&self) -> impl Iterator<Item = &'static str> {
+        self.0.iter().filter(|(_, rule)| rule.deadline().is_none()).map(|(name, _)| *name)
+    }
 }
 
 /// A scenario to which judges can be added.

@@ -214,6 +214,7 @@ pub(super) const SEED_ADDITIONS: &[SeedAddition] = &[
     },
     CHANGING_LINKS,
     FAILOVER,
+    PATIENT_CLIENTS,
     SeedAddition {
         name: "Byzantine nodes",
         share: SeedShare::percent("byzantine", 0..75),
@@ -262,6 +263,16 @@ pub const FAILOVER: SeedAddition = SeedAddition {
     requires: &[USUAL_CLIENTS, SHORT],
     summary: "clients offer each write to the other servers until one accepts it, and then read from the former one. This \
               finds leases that end too late",
+    draw: None,
+};
+
+/// The clients outwait the timeouts of the nodes.
+pub const PATIENT_CLIENTS: SeedAddition = SeedAddition {
+    name: "patient clients",
+    share: SeedShare::percent("patient clients", 0..10),
+    requires: &[USUAL_CLIENTS],
+    summary: "during the faults, an attempt waits for the workload's whole `timeout` or several times as long. This finds \
+              wrong responses of a node that gives up",
     draw: None,
 };
 

@@ -1,5 +1,6 @@
 //! Draws the operations of a run with their times. Every value that is written is unique, so that a read names its write.
 
+use super::values::UniqueValues;
 use super::{ACCOUNTS, FIRST_BALANCE, ReadyWorkload, WorkloadKind, WorkloadRequest};
 use crate::checkers::Datum;
 use crate::sampler::{Draw, MILLI};
@@ -17,6 +18,8 @@ pub(super) struct DrawnOperation {
     pub(super) request: WorkloadRequest,
     /// The time for which a client that has acquired the lock waits before its write.
     pub(super) hold: Nanos,
+    /// The number of values up to this operation. Unlike its value, shrinking keeps that.
+    pub(super) writes: u64,
 }
 
 /// An endless sequence of operations. The mix and the contention differ between seeds, since no setting suits all bugs.
@@ -33,11 +36,11 @@ pub(super) struct OperationDraws {
     keys: Vec<(u64, u64)>,
     writes_per_key: u64,
     unused_key: u64,
-    pub(super) last_value: u64,
+    pub(super) values: UniqueValues,
 }
 
 impl OperationDraws {
-    pub(super) fn new(workload: ReadyWorkload, window: Nanos, mut draw: Draw) -> Self {
+    pub(super) fn new(workload: ReadyWorkload, window: Nanos, values: UniqueValues, mut draw: Draw) -> Self {
         let (keys, writes_per_key, bursts): (&[u64], &[u64], &[u64]) = match workload.kind {
             // In a long burst, transactions begin while others are half done, which cycles of three need.
             WorkloadKind::ListAppend | WorkloadKind::RwRegister => {
@@ -60,14 +63,13 @@ impl OperationDraws {
             keys: (0..keys).map(|key| (key, 0)).collect(),
             writes_per_key: draw.one_of(writes_per_key),
             unused_key: keys,
-            last_value: 0,
+            values,
             draw,
         }
     }
 
     fn value(&mut self) -> Datum {
-        self.last_value += 1;
-        self.last_value.into()
+        self.values.take().into()
     }
 
     fn any_place(&mut self) -> usize {
@@ -151,6 +153,12 @@ impl Iterator for OperationDraws {
         let due = self.window / self.workload.operations * self.burst.start;
         // A few holders stall, so that their leases expire, but none into the time of the final read.
         let longest_hold = if self.draw.percent(3) { self.window.saturating_sub(due) / 2 } else { 5 * MILLI };
-        Some(DrawnOperation { due, request: self.request(), hold: self.draw.between(0, longest_hold) })
+        let request = self.request();
+        Some(DrawnOperation {
+            due,
+            request,
+            hold: self.draw.between(0, longest_hold),
+            writes: self.values.taken,
+        })
     }
 }

@@ -5,6 +5,7 @@
 
 use super::expected::{ExpectedValues, ValueProof};
 use super::request::{last_offset, steps};
+use super::values::UniqueValues;
 use super::writers::WriterRoles;
 use super::{ACCOUNTS, FIRST_BALANCE, ReadyWorkload, WorkloadKind, WorkloadRequest};
 use crate::checkers::{CompletionType, Datum};
@@ -65,7 +66,7 @@ pub struct WorkloadEnding {
     reads: Vec<WorkloadRequest>,
     /// The key of the first client's final write. The others have the following ones.
     first_key: u64,
-    last_value: u64,
+    values: UniqueValues,
     /// The client that drains a queue.
     pub(crate) drainer: usize,
     dequeues_in_doubt: u64,
@@ -76,11 +77,11 @@ pub struct WorkloadEnding {
 }
 
 impl WorkloadEnding {
-    /// Plans the end of these operations, which write no value above `last_value`.
+    /// Plans the end of these operations, which write none of `values`.
     pub(super) fn new<'a>(
         workload: ReadyWorkload,
         requests: impl Iterator<Item = &'a WorkloadRequest>,
-        last_value: u64,
+        values: UniqueValues,
         clients: usize,
         drainer: usize,
     ) -> Self {
@@ -97,7 +98,7 @@ impl WorkloadEnding {
             sessions: vec![EndingSession::default(); clients],
             reads: final_reads(workload, keys),
             first_key,
-            last_value,
+            values,
             drainer,
             dequeues_in_doubt: 0,
             has_visible_transfer: false,
@@ -108,8 +109,7 @@ impl WorkloadEnding {
 
     /// Returns a value that no other operation has.
     pub(super) fn unused_value(&mut self) -> Datum {
-        self.last_value += 1;
-        self.last_value.into()
+        self.values.take().into()
     }
 
     /// Takes an operation that has succeeded.
@@ -410,14 +410,17 @@ fn final_reads(workload: ReadyWorkload, keys: impl Iterator<Item = u64>) -> Vec<
 
 #[cfg(test)]
 mod tests {
-    use super::{Datum, EndingProgress, ReadyWorkload, WorkloadEnding, WorkloadKind};
+    use super::{Datum, EndingProgress, ReadyWorkload, UniqueValues, WorkloadEnding, WorkloadKind};
+    use crate::ValueOrder;
+    use crate::sampler::Draws;
 
     #[test]
     fn only_three_empty_results_in_a_row_end_the_final_read() {
         for (kind, empty, full) in
             [(WorkloadKind::Queue, "null", "7"), (WorkloadKind::Stream, "[]", "[[1,7]]")]
         {
-            let mut ending = WorkloadEnding::new(ReadyWorkload::new(kind), [].iter(), 0, 1, 0);
+            let values = UniqueValues::after(0, ValueOrder::new(0, &Draws::new("ending", 0)));
+            let mut ending = WorkloadEnding::new(ReadyWorkload::new(kind), [].iter(), values, 1, 0);
             let [empty, full]: [Datum; 2] = [empty, full].map(|text| text.parse().unwrap());
             for result in [&empty, &empty, &full, &empty] {
                 assert!(!matches!(ending.read_succeeded(0, result), EndingProgress::Drained(..)));

@@ -8,6 +8,7 @@ pub(crate) mod ending;
 mod expected;
 mod request;
 pub(crate) mod source;
+pub(crate) mod values;
 mod writers;
 
 #[doc(hidden)]

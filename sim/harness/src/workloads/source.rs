@@ -4,6 +4,7 @@ use super::drawing::{DrawnOperation, OperationDraws};
 use super::ending::WorkloadEnding;
 use super::expected::ValueProof;
 use super::request::last_offset;
+use super::values::{UniqueValues, ValueOrder};
 use super::{ACCOUNTS, FIRST_BALANCE, ReadyWorkload, WorkloadKind, WorkloadRequest};
 use crate::checkers::{CompletionType, Datum};
 use crate::sampler::{Draws, MICRO, MILLI};
@@ -60,8 +61,10 @@ impl WorkloadSource {
         clients: usize,
         window: Nanos,
         kept: Range<usize>,
+        order: ValueOrder,
     ) -> Self {
-        let mut drawn = OperationDraws::new(workload, window, draws.of("operations"));
+        let values = UniqueValues::after(0, order);
+        let mut drawn = OperationDraws::new(workload, window, values, draws.of("operations"));
         let operations = VecDeque::from_iter(drawn.by_ref().take(kept.end).skip(kept.start));
         let mut draw = draws.of("clients");
         let salt = draw.between(0, u64::MAX);
@@ -69,7 +72,7 @@ impl WorkloadSource {
         let drainer = (salt % clients.max(1) as u64) as usize;
         WorkloadSource {
             workload,
-            ending: WorkloadEnding::new(workload, requests, drawn.last_value, clients, drainer),
+            ending: WorkloadEnding::new(workload, requests, drawn.values, clients, drainer),
             operations,
             sessions: vec![SourceSession::default(); clients],
             latest: BTreeMap::new(),
@@ -96,7 +99,8 @@ impl WorkloadSource {
         }
         let Some(first) = self.operations.front() else { return NextOperation::Done };
         let due = first.due + mix(mix(self.salt ^ first.due) ^ client as u64) % self.jitter;
-        let Some(DrawnOperation { mut request, hold, .. }) = self.operations.pop_front_if(|_| due <= now)
+        let Some(DrawnOperation { mut request, hold, writes, .. }) =
+            self.operations.pop_front_if(|_| due <= now)
         else {
             return NextOperation::Wait(due);
         };
@@ -105,8 +109,7 @@ impl WorkloadSource {
         match (request.f, request.key.and_then(|key| self.latest.get(&key))) {
             ("cas", Some(expected)) => request.value = Datum::list([expected.clone(), request.value]),
             ("cas", None) => {
-                let creates =
-                    mix(self.salt ^ request.value.as_int().unwrap_or_default() as u64).is_multiple_of(2);
+                let creates = mix(self.salt ^ writes).is_multiple_of(2);
                 match creates {
                     // Few databases compare with an absent value in the same way as with a present one.
                     true if !self.workload.cas_from_null => request.f = "write",
