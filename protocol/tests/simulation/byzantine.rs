@@ -206,7 +206,8 @@ fn judges_ignore_a_node_that_its_own_lies_corrupt() {
     // Only corrupt nodes take steps and log, so judges that ignore them have nothing to examine.
     let protocol = with_all_judges(honest_choir().byzantine(NodeLimit::AtMost(1), corrupts))
         .allow_warning("no-steps")
-        .allow_warning("no-output");
+        .allow_warning("no-output")
+        .allow_warning("no-catch");
     for percent in [0, 100] {
         let (report, _) = campaign(protocol.clone().full_stack_percent(percent), "--seeds 0..40", 0);
         assert!(report.contains("The real transport believes its members"), "{report}");

@@ -86,6 +86,7 @@ fn a_register_that_keeps_the_greater_value_fails_with_small_values() {
     let report = command(protocol, "run --seeds 0..3 --out", folder.path().to_str().unwrap(), 1);
     assert!(report.contains("the written values come in no order"), "{report}");
     let (_, shrunk) = report.split_once("minimal reproduction").unwrap();
+    let (shrunk, _) = shrunk.split_once("replay it").unwrap();
     let values = shrunk.split("Put(").skip(1).map(|rest| rest.split([' ', ')']).nth(1).unwrap());
     assert!(values.map(|value| value.parse::<u64>().unwrap()).max().unwrap() < 256, "{report}");
 }

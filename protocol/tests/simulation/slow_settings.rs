@@ -103,7 +103,7 @@ fn report(protocol: Protocol<SlowSet>, flags: &str, code: u8) -> String {
 fn is_only_slow(protocol: Protocol<SlowSet>) {
     let text = report(protocol, "--strict", 0);
     // Only a canary may have lost a write.
-    assert!(text.lines().all(|line| !line.contains("lost") || line.starts_with("  canaries")), "{text}");
+    assert!(text.lines().all(|line| !line.contains("lost") || line.contains("lost disks")), "{text}");
     assert!(text.contains("setting `interval` (") && !text.contains("setting `capacity`"), "{text}");
 }
 

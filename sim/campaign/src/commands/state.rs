@@ -163,7 +163,11 @@ impl SavedCampaign {
                 || self.sums.tallies.iter().any(|Tally { evidence, .. }| {
                     evidence.warnings().next().is_some() || !evidence.accepted().is_empty()
                 });
-        let format = if !self.sums.signatures.is_empty() || has_warnings {
+        let has_canaries_or_rules = self.sums.tallies.iter().any(|tally| {
+            tally.canaries.is_some()
+                || tally.evidence.subjects().values().any(|subject| !subject.rules().is_empty())
+        });
+        let format = if !self.sums.signatures.is_empty() || has_warnings || has_canaries_or_rules {
             NEWEST_FORMAT
         } else if has_costs {
             FORMAT_WITH_COSTS
