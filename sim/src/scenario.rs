@@ -91,6 +91,12 @@ pub trait Scenario: Sync {
     /// One sentence that describes what is wrong with the plan, because a saved plan can hold anything.
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String>;
 
+    /// Returns the names of the situations that a plan has beside its faults.
+    #[doc(hidden)]
+    fn situations(&self, _plan: &Plan) -> Vec<&'static str> {
+        Vec::new()
+    }
+
     /// Returns the canaries that a campaign tries after it has held.
     #[doc(hidden)]
     fn canaries(&self) -> Vec<Canary> {
@@ -178,6 +184,10 @@ impl Scenario for Box<dyn Scenario> {
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
         (**self).scene(plan, seed)
+    }
+
+    fn situations(&self, plan: &Plan) -> Vec<&'static str> {
+        (**self).situations(plan)
     }
 
     fn canaries(&self) -> Vec<Canary> {

@@ -39,12 +39,10 @@ pub use internals::{
 pub use process_spec::{ProcessObserver, ProcessSpec, SettingRanges};
 pub use rules::drawing::{KernelFaults, RuleSurface};
 pub use rules::failovers::{add_rolling_outage, replica_cut};
-pub use rules::kinds::{
-    FAILOVER, IDLE_ENDING, LONG_RUN, PATIENT_CLIENTS, RIVALS_TIMEOUTS, SEED_KINDS, STEADY_ENDING,
-};
+pub use rules::kinds::{RIVALS_TIMEOUTS, SEED_KINDS, STEADY_ENDING};
 pub use rules::lasting::draw_impairment;
 pub use rules::programs::{SEED_CYCLE, default_strike, default_targets, is_quiet};
-pub use rules::search::{ClientPattern, OperatorPattern, ProtocolSearch, SeedKind};
+pub use rules::search::{ClientPattern, OperatorPattern, ProtocolSearch, SeedKind, SeedShare};
 pub use rules::spec::FaultSpec;
 pub use rules::triggers::triggered_schedule;
 pub use timers::{TIMER_LENGTHS, TimerProfile, time_stretch};

@@ -14,7 +14,6 @@ use super::search::{
 };
 use super::triggers::TriggerPattern;
 use crate::sampler::environment;
-use crate::sampler::generic::FaultFamily;
 use seedfast_sim::{Network, Schedule};
 
 /// A seed has the first kind whose conditions hold and whose share contains it.
@@ -70,8 +69,8 @@ pub const SEED_KINDS: &[SeedKind] = &[
     },
     SeedKind {
         name: "rival changes",
-        share: SeedShare::percent("rivals", 0..25),
-        requires: &[CHANGING_MEMBERS, FREE_NETWORK, ROOM_FOR_RIVALS, NO_STEADY_ENDING],
+        share: SeedShare::all("rivals"),
+        requires: &[RIVALS, ROOM_FOR_RIVALS, NO_STEADY_ENDING],
         summary: "each side of a partition gets another change of members, and a voter moves between them",
         // The operator draws these faults, and does so only if no earlier kind has taken the seed.
         draw: |seed| (seed.search?.kind().operator == OperatorPattern::Rivals).then(|| seed.calm()),
@@ -175,7 +174,6 @@ fn calm_if_links_may_change(seed: &SeedDraft<'_>) -> Option<Schedule> {
 
 /// Each is drawn independently, in this order.
 pub(super) const SEED_ADDITIONS: &[SeedAddition] = &[
-    LONG_RUN,
     STEADY_ENDING,
     SeedAddition {
         name: "lasting faults",
@@ -183,25 +181,24 @@ pub(super) const SEED_ADDITIONS: &[SeedAddition] = &[
         requires: &[ENDS_STEADY],
         summary: "nodes stay impaired after the heal. Up to half of these seeds impair \
                   [the target `\"focus\"`](../simulating/faults.md), which is usually the leader",
-        draw: Some(|draft, search, draw| {
+        draw: |draft, search, draw| {
             let prefers_focus = search.may_aim && search.draws.of("aimed impairment").percent(50);
             draft.add_lasting_faults(search, prefers_focus, draw);
-        }),
+        },
     },
-    IDLE_ENDING,
     SeedAddition {
         name: "duplicates",
         share: SeedShare::percent("duplicates", 0..20),
         requires: &[],
         summary: "up to 30 % of the messages arrive twice",
-        draw: Some(|draft, _, draw| draft.add_duplicates(draw)),
+        draw: |draft, _, draw| draft.add_duplicates(draw),
     },
     SeedAddition {
         name: "clock jumps",
         share: SeedShare::percent("clock jumps", 0..25),
         requires: &[],
         summary: "each clock runs 5 % fast or slow, and wall clocks jump by a few timeouts",
-        draw: Some(|draft, search, draw| draft.add_clock_jumps(search.timeout, draw)),
+        draw: |draft, search, draw| draft.add_clock_jumps(search.timeout, draw),
     },
     // Restarts and links are rarer, because they tend to undo what triggers have prepared.
     QUICK_RESTARTS,
@@ -213,26 +210,14 @@ pub(super) const SEED_ADDITIONS: &[SeedAddition] = &[
         ..QUICK_RESTARTS
     },
     CHANGING_LINKS,
-    FAILOVER,
-    PATIENT_CLIENTS,
     SeedAddition {
         name: "Byzantine nodes",
         share: SeedShare::percent("byzantine", 0..75),
         requires: &[BYZANTINE],
         summary: "some nodes [withhold or change messages](byzantine.md#what-seeds-do), also after the heal",
-        draw: Some(|draft, search, draw| draft.add_byzantine_nodes(search, draw)),
+        draw: |draft, search, draw| draft.add_byzantine_nodes(search, draw),
     },
 ];
-
-/// They find leaks, and what grows with the log.
-pub const LONG_RUN: SeedAddition = SeedAddition {
-    name: "a long run",
-    share: SeedShare { key: "long seed", range: 0..1, total: 250 },
-    requires: &[],
-    summary: "the time and the devices grow sixteenfold, unless you have set `faults_for`, `device_size`, `edit_schedule`, a deadline or a \
-              rule with a time",
-    draw: None,
-};
 
 /// The cluster has to serve steadily after the workload.
 pub const STEADY_ENDING: SeedAddition = SeedAddition {
@@ -241,39 +226,10 @@ pub const STEADY_ENDING: SeedAddition = SeedAddition {
     requires: &[TOLERATES],
     summary: "the cluster has to [serve steadily](assumptions.md#lasting-faults) after the workload",
     // The delays of a drawn network or disk outlast the heal, and may rightly cause elections.
-    draw: Some(|draft, _, _| {
+    draw: |draft, _, _| {
         draft.schedule.network = Network::lan();
         draft.schedule.disk = environment::calm_disk();
-    }),
-};
-
-/// The nodes have to converge before the clients continue.
-pub const IDLE_ENDING: SeedAddition = SeedAddition {
-    name: "an idle ending",
-    share: SeedShare::percent("idle ending", 0..25),
-    requires: &[TOLERATES],
-    summary: "the nodes have to [converge without requests](assumptions.md#lasting-faults) after the heal",
-    draw: None,
-};
-
-/// The clients of a seed of any kind wait for a failover.
-pub const FAILOVER: SeedAddition = SeedAddition {
-    name: "waiting for a failover",
-    share: SeedShare::percent("failover", 0..8),
-    requires: &[USUAL_CLIENTS, SHORT],
-    summary: "clients offer each write to the other servers until one accepts it, and then read from the former one. This \
-              finds leases that end too late",
-    draw: None,
-};
-
-/// The clients outwait the timeouts of the nodes.
-pub const PATIENT_CLIENTS: SeedAddition = SeedAddition {
-    name: "patient clients",
-    share: SeedShare::percent("patient clients", 0..10),
-    requires: &[USUAL_CLIENTS],
-    summary: "during the faults, an attempt waits for the workload's whole `timeout` or several times as long. This finds \
-              wrong responses of a node that gives up",
-    draw: None,
+    },
 };
 
 const QUICK_RESTARTS: SeedAddition = SeedAddition {
@@ -281,7 +237,7 @@ const QUICK_RESTARTS: SeedAddition = SeedAddition {
     share: SeedShare::percent("quick restarts", 0..10),
     requires: &[],
     summary: "nodes restart within a millisecond, again and again",
-    draw: Some(|draft, search, draw| draft.add_quick_restarts(search.timeout, draw)),
+    draw: |draft, search, draw| draft.add_quick_restarts(search.timeout, draw),
 };
 
 const CHANGING_LINKS: SeedAddition = SeedAddition {
@@ -289,10 +245,10 @@ const CHANGING_LINKS: SeedAddition = SeedAddition {
     share: SeedShare::percent("changing links", 0..8),
     requires: &[],
     summary: "partitions follow each other without a rest, beside the other faults",
-    draw: Some(|draft, search, draw| {
+    draw: |draft, search, draw| {
         let skews_clocks = false;
         draft.add_changing_links(search.timeout, skews_clocks, draw);
-    }),
+    },
 };
 
 /// The number of timeouts that rival changes take: two for the first election, and four for a round.
@@ -323,25 +279,11 @@ const TESTS_LEASES: SeedCondition = SeedCondition {
     text: "a seed against leases",
     holds: |search| search.kind().clients == ClientPattern::AwaitFailover,
 };
-const USUAL_CLIENTS: SeedCondition =
-    SeedCondition { text: "no early timers", holds: |search| search.kind().clients != ClientPattern::Paced };
-const CHANGING_MEMBERS: SeedCondition =
-    SeedCondition { text: "an operator that changes members", holds: |search| search.has_member_changes };
+const RIVALS: SeedCondition = SeedCondition { text: "that situation", holds: |search| search.has_rivals };
 const ROOM_FOR_RIVALS: SeedCondition = SeedCondition {
     text: "three nodes and six timeouts",
     holds: |search| {
         let needed = (RIVALS_TIMEOUTS.0 + RIVALS_TIMEOUTS.1) * search.timeout;
         search.groups[0].len() > 2 && search.window.start + needed < search.window.end
-    },
-};
-const FREE_NETWORK: SeedCondition = SeedCondition {
-    text: "no rule, and no limit on the network",
-    holds: |search| {
-        let families = [FaultFamily::Partitions, FaultFamily::Messages];
-        let book = &search.faults.book;
-        families.iter().all(|family| search.faults.families.contains(family))
-            && !book.spared.iter().any(|(_, family)| families.contains(family))
-            && book.rules.is_empty()
-            && search.max_message_delay.is_none()
     },
 };

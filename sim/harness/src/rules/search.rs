@@ -12,6 +12,7 @@ use seedfast_boundary::PeerSet;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Nanos, Schedule};
 use std::cell::Cell;
+use std::fmt;
 use std::ops::Range;
 
 /// What is known about one seed of a protocol before its faults are drawn.
@@ -36,13 +37,14 @@ pub struct ProtocolSearch<'a> {
     pub may_aim: bool,
     /// Whether the seed is a long run.
     pub is_long: bool,
-    /// Whether an operator adds and removes nodes in this seed.
-    pub has_member_changes: bool,
+    /// Whether an operator may request rival changes of members in this seed.
+    pub has_rivals: bool,
 }
 
 /// The seeds whose draw by `key`, a number below `total`, is in `range`. Rows with one key divide one draw among them.
 pub struct SeedShare {
-    pub(super) key: &'static str,
+    /// The key of the draw.
+    pub key: &'static str,
     pub(super) range: Range<u64>,
     pub(super) total: u64,
 }
@@ -113,8 +115,8 @@ pub struct SeedAddition {
     pub(super) requires: &'static [SeedCondition],
     /// Its description in the manual.
     pub summary: &'static str,
-    /// Adds its faults. If it changes only the clients or the length of the run, the planner asks for it instead.
-    pub(super) draw: Option<fn(&mut ScheduleDraft<'_>, &ProtocolSearch<'_>, &mut Draw)>,
+    /// Adds its faults.
+    pub(super) draw: fn(&mut ScheduleDraft<'_>, &ProtocolSearch<'_>, &mut Draw),
 }
 
 /// What the draw of a kind gets.
@@ -125,13 +127,37 @@ pub(super) struct SeedDraft<'a> {
 }
 
 impl SeedShare {
-    pub(super) const fn percent(key: &'static str, range: Range<u64>) -> Self {
+    /// Creates the share of a range below 100.
+    pub const fn percent(key: &'static str, range: Range<u64>) -> Self {
         SeedShare { key, range, total: 100 }
+    }
+
+    /// Creates the share of one seed in so many.
+    pub const fn one_in(key: &'static str, total: u64) -> Self {
+        SeedShare { key, range: 0..1, total }
+    }
+
+    /// Creates the share of all seeds.
+    pub const fn all(key: &'static str) -> Self {
+        Self::one_in(key, 1)
+    }
+
+    /// Returns this share, or another percentage with the same key.
+    #[must_use]
+    pub fn with_percent(&self, percent: Option<u64>) -> Self {
+        let own = || SeedShare { range: self.range.clone(), ..*self };
+        percent.map_or_else(own, |percent| Self::percent(self.key, 0..percent))
+    }
+
+    /// Returns the further numbers of its key, if it contains a seed.
+    pub fn select(&self, draws: &Draws) -> Option<Draw> {
+        let mut draw = draws.of(self.key);
+        (self.total == 1 || self.range.contains(&draw.between(0, self.total - 1))).then_some(draw)
     }
 
     /// Whether it contains a seed.
     pub fn contains(&self, draws: &Draws) -> bool {
-        self.range.contains(&draws.of(self.key).between(0, self.total - 1))
+        self.select(draws).is_some()
     }
 
     /// Returns the numbers of its key that follow the one which selects the seeds.
@@ -139,6 +165,17 @@ impl SeedShare {
         let mut draw = draws.of(self.key);
         draw.between(0, self.total - 1);
         draw
+    }
+}
+
+impl fmt::Display for SeedShare {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let per_mille = 1000 * (self.range.end - self.range.start) / self.total;
+        match (per_mille / 10, per_mille % 10) {
+            (100, _) => f.write_str("all"),
+            (percent, 0) => write!(f, "{percent} %"),
+            (percent, tenths) => write!(f, "{percent}.{tenths} %"),
+        }
     }
 }
 
@@ -238,11 +275,8 @@ impl RuleSurface<'_> {
             rule.is_renewed = true;
         }
         for addition in SEED_ADDITIONS {
-            if let Some(add) = addition.draw
-                && omitted != Some(addition.name)
-                && search.has(addition)
-            {
-                add(&mut draft, search, &mut addition.share.further_draws(search.draws));
+            if omitted != Some(addition.name) && search.has(addition) {
+                (addition.draw)(&mut draft, search, &mut addition.share.further_draws(search.draws));
             }
         }
         (kind.finish)(&mut draft, search);

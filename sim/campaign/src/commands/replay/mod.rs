@@ -379,6 +379,9 @@ pub(crate) fn summary(
     if let Some(kind) = case.plan.seed_kind() {
         let _ = writeln!(text, "  seed kind    {}", kind.escape_debug());
     }
+    if let situations @ [_, ..] = &scenario.situations(&case.plan)[..] {
+        let _ = writeln!(text, "  situations   {}", situations.join(", "));
+    }
     if let Some(scale) = crate::report::time_scale::sentence(&outcome.evidence) {
         let _ = writeln!(text, "  time scale   {scale}");
     }

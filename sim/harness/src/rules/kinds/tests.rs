@@ -6,12 +6,6 @@ use crate::rules::search::{SeedCondition, SeedShare};
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/protocols/search.md");
 
 fn row(name: &str, share: &SeedShare, requires: &[SeedCondition], summary: &str) -> String {
-    let per_mille = 1000 * (share.range.end - share.range.start) / share.total;
-    let share = match (per_mille / 10, per_mille % 10) {
-        (100, _) => "the rest".to_owned(),
-        (percent, 0) => format!("{percent} %"),
-        (percent, tenths) => format!("{percent}.{tenths} %"),
-    };
     let conditions: Vec<&str> = requires.iter().map(|condition| condition.text).collect();
     format!("| {name} | {share} | {} | {summary} |\n", conditions.join("; "))
 }

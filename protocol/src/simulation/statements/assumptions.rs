@@ -1,0 +1,123 @@
+//! The methods with which a [`Protocol`] states what it tolerates.
+
+use crate::Protocol;
+use crate::simulation::run::byzantine::{Liar, LieMaker};
+use crate::simulation::{ClusterAssumption, DeployedBuild, Rollback};
+use seedfast_boundary::id::MAX_NODES;
+use seedfast_harness::assumptions::{LastingFault, NodeLimit};
+use seedfast_typed::{TypedProcess, TypedService};
+use std::any::Any;
+use std::sync::Arc;
+
+/// Whether the state of a running node has a certain type, and has not recovered yet.
+pub(in crate::simulation) type RecoveringNodes = Arc<dyn Fn(&dyn Any) -> bool + Send + Sync>;
+
+/// Assumptions (`docs/protocols/assumptions.md`). Seeds use all the freedom that they give, and no more. They need the feature `sim`.
+impl<S: TypedService> Protocol<S> {
+    /// States that the protocol works with each of these numbers of nodes. Each seed draws one, and shrinking tries no other.
+    /// An [operator](Self::operator) keeps the members between the smallest and the largest.
+    ///
+    /// # Panics
+    /// Unless there is a size, and all are from 1 to 64.
+    #[track_caller]
+    pub fn sizes(mut self, sizes: impl IntoIterator<Item = u8>) -> Self {
+        let sizes: Vec<u8> = sizes.into_iter().collect();
+        let is_valid = |size: &u8| (1..=MAX_NODES).contains(&usize::from(*size));
+        assert!(
+            !sizes.is_empty() && sizes.iter().all(is_valid),
+            "`sizes` is {sizes:?}: give it numbers from 1 to {MAX_NODES}"
+        );
+        self.simulation.assumptions.sizes = sizes;
+        self
+    }
+
+    /// States that the other nodes serve steadily while some have one of these faults permanently, and that they
+    /// [converge](Self::converges) without further requests. With an empty list, it states both of a healthy cluster.
+    /// A further call adds its faults.
+    ///
+    /// # Panics
+    /// If an earlier call had another limit.
+    #[track_caller]
+    pub fn tolerates(mut self, nodes: NodeLimit, faults: &[LastingFault]) -> Self {
+        let (earlier, tolerated) = self.simulation.assumptions.lasting.get_or_insert((nodes, Vec::new()));
+        assert!(
+            *earlier == nodes,
+            "`tolerates` has both {earlier:?} and {nodes:?}: give all calls the same limit"
+        );
+        tolerated.extend(faults);
+        self
+    }
+
+    /// States that only so many nodes may be down, impaired or recovering at once, as for a protocol whose state is in
+    /// memory. A fault that would exceed the limit is not injected. Call it once for each type of node that recovers.
+    ///
+    /// # Panics
+    /// If an earlier call had another limit.
+    #[track_caller]
+    pub fn max_down<T: TypedProcess + 'static>(
+        mut self,
+        nodes: NodeLimit,
+        is_recovering: impl Fn(&T) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        let earlier = self.simulation.assumptions.max_down.replace(nodes).unwrap_or(nodes);
+        assert!(
+            earlier == nodes,
+            "`max_down` has both {earlier:?} and {nodes:?}: give all calls the same limit"
+        );
+        self.simulation
+            .recovering
+            .push(Arc::new(move |state| state.downcast_ref().is_some_and(&is_recovering)));
+        self
+    }
+
+    /// States that so many nodes may be Byzantine. Such a node withholds messages, or sends what `lie` makes of them.
+    /// `lie` has to sign its result again, if the protocol has signatures. See [`Liar`] for an example.
+    ///
+    /// Judges and clients ignore these nodes, and they count towards the limit of [`tolerates`](Self::tolerates).
+    /// This tests only the protocol: the transport of `serve` believes its members.
+    ///
+    /// # Panics
+    /// If the protocol already has this statement.
+    #[track_caller]
+    pub fn byzantine(
+        mut self,
+        nodes: NodeLimit,
+        lie: impl Fn(S::Message, &mut Liar<'_, S::Message>) -> S::Message + Send + Sync + 'static,
+    ) -> Self {
+        let earlier = self.simulation.assumptions.byzantine.replace(nodes);
+        assert!(earlier.is_none(), "the protocol already states `byzantine`: put all lies into one function");
+        self.simulation.lies = Some(LieMaker::new::<S>(lie));
+        self
+    }
+
+    /// States that no timer and no clock matters for safety, which is false of a protocol with leases. Timers then fire
+    /// early in some seeds.
+    pub fn safe_with_any_timing(mut self) -> Self {
+        self.simulation.assumptions.is_safe_with_any_timing = true;
+        self
+    }
+
+    /// States that every real cluster keeps a property of a new one. Seeds then leave out the age that contradicts it, and
+    /// reports list that age as `not tested`. Real nodes do not enforce it. A further call adds its assumption.
+    ///
+    /// ```
+    /// # use seedfast_protocol as seedfast;
+    /// use seedfast::ClusterAssumption;
+    /// use seedfast::prelude::*;
+    ///
+    /// fn mirrored<S: TypedService>(protocol: Protocol<S>) -> Protocol<S> {
+    ///     protocol.assumes(ClusterAssumption::EqualDevices)
+    /// }
+    /// ```
+    pub fn assumes(mut self, assumption: ClusterAssumption) -> Self {
+        self.simulation.cluster_assumptions.insert(assumption);
+        self
+    }
+
+    /// States how long a node may return to the program of `--upgrade-from`. The default is
+    /// [`UntilAllUpgraded`](Rollback::UntilAllUpgraded).
+    pub fn rollback(mut self, rule: impl Fn(&DeployedBuild) -> Rollback + Send + Sync + 'static) -> Self {
+        self.simulation.rollback = Some(Arc::new(rule));
+        self
+    }
+}
