@@ -161,6 +161,23 @@ pub(crate) mod programs {
         assert_replay_pinned(name, &run(scratch, &["replay", bundle]));
     }
 
+    /// Does the same for a cluster whose Python runs without `-S`, and so executes the path files of this machine.
+    #[track_caller]
+    pub(crate) fn assert_regression_with_site_pinned(
+        name: &str,
+        scratch: &Scratch,
+        summary: &serde_json::Value,
+    ) {
+        let packages = fs::read_dir("/usr/lib/python3/dist-packages").into_iter().flatten().flatten();
+        let mut names = packages.map(|entry| entry.file_name().to_string_lossy().into_owned());
+        if names.all(|name| !name.ends_with(".pth") || name == "distutils-precedence.pth") {
+            return assert_regression_pinned(name, scratch, summary);
+        }
+        leave_out("the hash of a trace of Python, which was pinned with other path files in its packages");
+        let bundle = summary["regressions"][0]["bundle"].as_str().expect("a failed regression has a bundle");
+        assert_pinned([(name, &pin_of(&run(scratch, &["replay", bundle]), false))]);
+    }
+
     #[test]
     fn the_regression_of_0_1_4_fails_until_its_bug_is_fixed() {
         let stored = |name: &str| read_text(fixtures::directory().join("0.1.4").join(name));
