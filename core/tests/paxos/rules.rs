@@ -1,5 +1,5 @@
 //! The numbered rules of `docs/internals/paxos.md`, each as a state, an event and the expected effects. The tests of other files
-//! name the remaining rules, and `dev/xtask/tests/tidy.rs` fails if one has no test.
+//! name the remaining rules, and `dev/xtask/tests/tidy/` fails if one has no test.
 
 use crate::common::{elected, restart};
 use crate::roles::{ROLES, accept, heartbeat, in_role, learn, prepare, promise, vote};

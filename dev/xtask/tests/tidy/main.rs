@@ -1,5 +1,7 @@
 //! Checks the style rules of this repository that can be checked automatically. Each rule is one test.
 
+mod layers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -203,7 +205,7 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
         let belongs = [
             "runtime-real/src/sys_",
             "linux/src/job/sys_",
-            "protocol/src/simulation/host/sys_",
+            "protocol/src/simulation/run/host/sys_",
             "linux/kernel/src/platform/sys_",
             "linux/kernel/src/platform/function/sys_",
             "linux/kernel/src/platform/executable/sys_",
@@ -266,78 +268,6 @@ fn sim_does_not_depend_on_paxos() {
         words(code).any(|word| known.contains(&word))
     });
     none(found, "the simulator must not depend on a protocol");
-}
-
-/// Returns the paths from the root of its crate that a line names, given the path of its file below `src/`.
-fn paths_from_root(file: &str, code: &str) -> Vec<String> {
-    let mut module: Vec<&str> = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
-    // An indented import belongs to an inline module.
-    if code.starts_with("    use super::") {
-        module.push("tests");
-    }
-    let from_root = |path: &str| {
-        if let Some(path) = path.strip_prefix("crate::") {
-            return Some(path.to_owned());
-        }
-        let rest = path.strip_prefix("super::")?.trim_start_matches("super::");
-        let parents = &module[..module.len().saturating_sub(path.matches("super::").count())];
-        Some([parents, &[rest]].concat().join("::"))
-    };
-    // A visibility is no use of the module that it names.
-    let code = code.replace("pub(in crate::", "pub(in ");
-    code.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':').filter_map(from_root).collect()
-}
-
-/// Whether a line of one of the `layers`, which begin with the lowest, names anything but these layers up to its own. That
-/// includes a re-export of their parent and a list in braces, which would hide the layer.
-fn points_upwards(layers: &str, file: &str, code: &str) -> bool {
-    let rank = |path: &str| {
-        layers.split(' ').position(|layer| words(path).take(words(layer).count()).eq(words(layer)))
-    };
-    let Some(own) = rank(file) else { return false };
-    paths_from_root(file, code).iter().any(|path| rank(path).is_none_or(|used| used > own))
-}
-
-#[test]
-fn each_layer_of_linux_uses_only_those_below_it() {
-    let crates = [
-        ("linux/src/", "platform kernel job"),
-        ("linux/requests/src/", "wire faults support"),
-        (
-            "linux/kernel/src/",
-            "file_system lifecycle platform kernel/base kernel/file_system kernel/settings kernel/progress",
-        ),
-    ];
-    let found = lines(rust(), |name, code| {
-        crates.iter().any(|(folder, layers)| {
-            name.strip_prefix(folder).is_some_and(|file| points_upwards(layers, file, code))
-        })
-    });
-    none(found, "write the whole path of a lower layer, or pass this in from above");
-}
-
-#[test]
-fn each_room_of_campaign_uses_only_those_before_it() {
-    let rooms = "base run store options traffic explore engine explain shrink show why play investigation report commands testing cli";
-    let found = lines(rust(), |name, code| {
-        let Some(file) = name.strip_prefix("sim/campaign/src/") else { return false };
-        if !rooms.split(' ').any(|room| words(file).next() == Some(room)) {
-            return !["lib.rs", "internals.rs"].iter().any(|outside| file.starts_with(outside));
-        }
-        !file.ends_with("tests.rs") && points_upwards(rooms, file, code)
-    });
-    none(found, "write `crate::ROOM::..` with an earlier room, or move the code");
-}
-
-#[test]
-fn subsystems_of_linux_do_not_reach_the_whole_kernel() {
-    let subsystems = ["files", "netlink", "network", "sockets", "unix"];
-    let found = lines(rust(), |name, code| {
-        subsystems.iter().any(|folder| name.starts_with(&format!("linux/kernel/src/kernel/{folder}/")))
-            && !name.ends_with("/call.rs")
-            && words(code).any(|word| word == "Kernel")
-    });
-    none(found, "only `call.rs` may name the kernel; borrow there what the subsystem needs");
 }
 
 #[test]
@@ -468,10 +398,6 @@ fn the_rules_detect_violations() {
     assert_eq!([defined("pub(crate) struct A<T>(T);"), defined("    type B = u8;")], [Some("A"), None]);
     assert!(words("fn a() -> f64 {").any(|word| word == "f64"));
     assert_eq!(invariants("contract \"I12\" (I3), ID7, I"), BTreeSet::from([3, 12]));
-    let is_wrong = |code| points_upwards("low a/middle a/high", "a/middle/file.rs", code);
-    assert_eq!(["use crate::low::{A, B};", "super::f(crate::a::middle::A)"].map(is_wrong), [false; 2]);
-    let wrong = ["use crate::a::high;", "f(super::super::A)", "use crate::{A, low};", "crate::lower::f()"];
-    assert_eq!(wrong.map(is_wrong), [true; 4]);
 }
 
 #[test]
