@@ -52,6 +52,8 @@ pub enum HostNote {
     LogOpened(fn() -> String),
     /// That log has decoded all that it stores, and has written no value yet.
     LogRecovered,
+    /// A `TypedWal`, which reports no sizes, begins to write records.
+    WalFlushed,
     /// The largest record that a log has been given since the last such note, and its limit, in bytes.
     Record { bytes: u64, limit: u64 },
     /// The same for checkpoints.

@@ -3,8 +3,8 @@
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, Now, Outbox, PeerSet, Process};
 use seedfast_typed::{
-    InterceptedMessage, Messaging, MetricSet, ServingProcess, TypeShapes, Typed, TypedProcess, TypedService,
-    intercept_messages, release_messages, set_messaging,
+    BranchOracle, InterceptedMessage, Messaging, MetricSet, ServingProcess, TypeShapes, Typed, TypedProcess,
+    TypedService, intercept_messages, release_messages, set_branch_oracle, set_messaging,
 };
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
@@ -100,6 +100,7 @@ pub(crate) type MessageEdit<'a> = &'a mut dyn FnMut(Vec<InterceptedMessage>) -> 
 /// A process whose typed state invariants and monitoring can read.
 pub(crate) trait InspectableProcess: Process {
     fn set_messaging(&mut self, messaging: Messaging);
+    fn set_branch_oracle(&mut self, oracle: BranchOracle);
     /// Keeps the messages of the following turns from leaving, until they are released as `edit` leaves them.
     fn intercept_messages(&mut self);
     fn release_messages(&mut self, now: Now, out: &mut Outbox, edit: MessageEdit<'_>);
@@ -113,6 +114,10 @@ pub(crate) trait InspectableProcess: Process {
 impl<P: TypedProcess + 'static> InspectableProcess for Typed<P> {
     fn set_messaging(&mut self, messaging: Messaging) {
         set_messaging(self, messaging);
+    }
+
+    fn set_branch_oracle(&mut self, oracle: BranchOracle) {
+        set_branch_oracle(self, oracle);
     }
 
     fn intercept_messages(&mut self) {
@@ -143,6 +148,10 @@ impl<P: TypedProcess + 'static> InspectableProcess for Typed<P> {
 impl<S: TypedService> InspectableProcess for ServingProcess<S> {
     fn set_messaging(&mut self, messaging: Messaging) {
         set_messaging(&mut self.0, messaging);
+    }
+
+    fn set_branch_oracle(&mut self, oracle: BranchOracle) {
+        set_branch_oracle(&mut self.0, oracle);
     }
 
     fn intercept_messages(&mut self) {

@@ -217,7 +217,7 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Declares a number that nodes read with [`NodeConfig::setting`]. A real node gets `default`, unless it is started
-    /// with `--set NAME=VALUE`. A quarter of the seeds have the defaults of all settings. The others draw a value from
+    /// with `--set NAME=VALUE`. Some seeds have the defaults of all settings. The others draw a value from
     /// `simulated`, and shrinking moves it towards the start. `run --set` gives all seeds one value.
     ///
     /// A deadline that is missed only because of the defaults fails no seed, and the report names the setting.

@@ -37,6 +37,8 @@ pub struct HostedRunOptions {
     pub vacant_ids: PeerSet,
     /// Whether the final checks read the clocks of the nodes, although no turn needs them.
     pub needs_final_time: bool,
+    /// Whether a turn may [take rare branches](Scene::take_branch).
+    pub has_rare_branches: bool,
 }
 
 /// Surrounds the processes of a scene.

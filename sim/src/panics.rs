@@ -99,7 +99,8 @@ pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, Box<CaughtPanic>> 
 /// Runs code of a node within a run. Returns its result, and the first panic that this code has caught itself.
 #[inline]
 pub fn with_caught_panic<T>(node: NodeId, work: impl FnOnce() -> T) -> (T, Option<Box<FailureRecord>>) {
-    HAS_PANICKED.set(false);
+    // `LocalKey::set` takes the path of an initialisation, at every turn.
+    HAS_PANICKED.with(|has_panicked| has_panicked.set(false));
     let result = catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|payload| {
         mention_first_panic();
         resume_unwind(payload)

@@ -195,6 +195,12 @@ pub trait Scene {
         None
     }
 
+    /// Returns a rare branch that the last turn has taken, with its number if the schedule lists it.
+    #[doc(hidden)]
+    fn take_branch(&mut self) -> Option<(Option<u32>, PlannedStrike)> {
+        None
+    }
+
     /// Returns the nodes that need a turn because of state that they share outside the network. Each soon gets the timer
     /// `u16::MAX`. Called after a crash, and whenever [`after_turn`](Self::after_turn) is.
     fn take_woken(&mut self) -> PeerSet {

@@ -35,6 +35,7 @@ pub use links::frame::{is_same_message, message_in};
 pub use links::{LINK_TIMEOUT, LINK_TIMER};
 pub use metrics::{GaugeValue, MetricSample, MetricSet, remove_invalid_metrics};
 pub use prepared::PreparedOutput;
+pub use process::branches::{BranchOracle, set_branch_oracle};
 pub use process::intercepted::{InterceptedMessage, intercept_messages, release_messages};
 pub use process::{Context, Messaging, Typed, TypedProcess, protocol_node, set_messaging};
 pub use requests::{PendingRequests, ReplyTo};

@@ -1,5 +1,6 @@
 //! A protocol whose messages are values, and the process around it.
 
+pub(crate) mod branches;
 pub(crate) mod intercepted;
 mod ordered;
 
@@ -12,6 +13,7 @@ use crate::links::{LINK_TIMEOUT, OrderedLinks};
 use crate::metrics::MetricSet;
 use crate::prepared::take_own_messages;
 use crate::timers::LeasedTimerIds;
+use branches::BranchOracle;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
     Duration, GroupId, HostNote, Input, Instant, Kind, NodeId, Now, OWN_MESSAGES, ObservationKind, Outbox,
@@ -31,6 +33,12 @@ type LoopbackQueue = Option<Vec<Vec<u8>>>;
 
 /// The transport marks its announcements with the kind above this one.
 const MAX_KIND: u8 = 254;
+
+/// What the host of a node has chosen for its turns.
+struct HostChoices<'a> {
+    has_inner_kinds: bool,
+    branches: Option<&'a BranchOracle>,
+}
 
 /// How a node treats its messages.
 #[derive(Clone, Copy)]
@@ -179,7 +187,7 @@ pub struct Context<'a, P> {
     loopback: &'a mut LoopbackQueue,
     queues: &'a mut QueueAccount,
     pub(crate) timer_ids: &'a mut LeasedTimerIds,
-    has_inner_kinds: bool,
+    host: HostChoices<'a>,
     deferred_group: GroupId,
     protocol: PhantomData<P>,
 }
@@ -226,7 +234,9 @@ impl<P: TypedProcess> Context<'_, P> {
     fn kind_of(&self, message: &P::Message, encoded: &[u8]) -> Kind {
         Kind(match P::message_kind(message) {
             Some(kind) => kind.min(MAX_KIND),
-            None if self.has_inner_kinds => first_variant(message).unwrap_or(0).min(MAX_KIND.into()) as u8,
+            None if self.host.has_inner_kinds => {
+                first_variant(message).unwrap_or(0).min(MAX_KIND.into()) as u8
+            }
             // Postcard begins an enum with the index of its variant.
             None => encoded[0],
         })
@@ -303,6 +313,7 @@ pub struct Typed<P> {
     timer_ids: LeasedTimerIds,
     /// Present while the host intercepts the messages.
     intercepted: Option<Vec<intercepted::InterceptedMessage>>,
+    branches: Option<BranchOracle>,
 }
 
 /// Wraps a node of a `Protocol`, which receives the messages that it sends to itself.
@@ -331,6 +342,7 @@ impl<P: TypedProcess> Typed<P> {
             links: None,
             timer_ids: LeasedTimerIds::default(),
             intercepted: None,
+            branches: None,
         }
     }
 
@@ -364,7 +376,10 @@ impl<P: TypedProcess> Typed<P> {
                 loopback,
                 queues,
                 timer_ids,
-                has_inner_kinds: messaging.has_inner_kinds,
+                host: HostChoices {
+                    has_inner_kinds: messaging.has_inner_kinds,
+                    branches: self.branches.as_ref(),
+                },
                 deferred_group: links.as_ref().map_or(GroupId(0), |links| links.deferred_group()),
                 protocol: PhantomData,
             },

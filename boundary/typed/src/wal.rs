@@ -103,6 +103,7 @@ impl<R: Serialize + DeserializeOwned> TypedWal<R> {
         let Some(wal) = &mut self.wal else { return Ok(None) };
         if matches!(input, Input::EndOfBurst) && !self.pending.is_empty() {
             wal.flush(out)?;
+            note(out, HostNote::WalFlushed);
         }
         let Input::Completed { op, result } = input else { return Ok(None) };
         match wal.completed(*op, result, out)? {

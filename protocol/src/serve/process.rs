@@ -135,7 +135,8 @@ impl HostedProcess {
             HostNote::LogFull(is_full) => self.figures.is_log_full = is_full,
             HostNote::LogPosition(position) => self.guard.set_position(position),
             HostNote::Members { version, members } => self.roster.set_members(version, members),
-            HostNote::LogOpened(_) | HostNote::Event(..) | HostNote::Record { .. } => {}
+            HostNote::LogOpened(_) | HostNote::WalFlushed | HostNote::Event(..) | HostNote::Record { .. } => {
+            }
         }
     }
 }

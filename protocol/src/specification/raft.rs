@@ -4,6 +4,7 @@
 //! An index and a term identify an entry and all entries before it (section 5.3). So the logs of all leaders form one
 //! tree, each node's log is the path to its last entry, and snapshots need no state of their own.
 
+mod rules;
 mod state;
 mod steps;
 #[cfg(test)]
@@ -48,33 +49,7 @@ impl Specification for RaftSpecification {
 
     const REQUIRED_STEPS: &'static [&'static str] = RaftStep::REQUIRED;
     const PAGE: Option<&'static str> = Some("docs/protocols/raft-specification.md");
-    const RULES: &'static [&'static str] = &[
-        "recovers first",
-        "acts in no earlier term",
-        "has the entries that it names",
-        "logs match",
-        "leader only appends",
-        "keeps acknowledged entries",
-        "commits agree",
-        "commits with a quorum",
-        "commits by an entry of its term",
-        "installs only committed entries",
-        "votes once in a term",
-        "keeps a vote for itself",
-        "is elected by a quorum",
-        "is as up to date as its voters",
-        "one leader in a term",
-        "leader has all commits",
-        "recovers its term and vote",
-        "recovers acknowledged entries",
-        "counts the latest voters",
-        "changes members one at a time",
-        "commits before it changes members",
-        "old and new quorums overlap",
-        "confirms a read with a quorum",
-        "reads as the latest leader",
-        "reads all earlier commits",
-    ];
+    const RULES: &'static [&'static str] = rules::NAMES;
 
     fn step(&mut self, step: RaftStep, rules: &mut RuleChecker<'_>) -> RuleResult {
         self.now += 1;

@@ -4,7 +4,7 @@ use super::mailbox::{TaskMailbox, lock};
 use super::{RunningTasks, TokioNode, TokioProcess};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{Incarnation, NodeId, Now, PeerSet, Start};
-use seedfast_typed::{Context, ReplyTo};
+use seedfast_typed::{BranchOracle, Context, ReplyTo};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::{self, Debug, Display};
@@ -39,18 +39,20 @@ struct TaskEnvironment<P: TokioProcess> {
     /// The clocks and the members in the present turn.
     turn: Mutex<(Now, PeerSet)>,
     random: Mutex<Random>,
+    branches: Option<BranchOracle>,
     events: TaskMailbox<PeerEvent<P::Message>>,
     requests: TaskMailbox<(P::Request, ReplyTo)>,
     effects: Mutex<Vec<TaskEffect<P>>>,
 }
 
 impl<P: TokioProcess> TokioHandle<P> {
-    pub(super) fn new(start: &Start, seed: u64) -> Self {
+    pub(super) fn new(start: &Start, seed: u64, branches: Option<BranchOracle>) -> Self {
         TokioHandle(Arc::new(TaskEnvironment {
             id: start.node,
             incarnation: start.incarnation,
             turn: Mutex::default(),
             random: Mutex::new(Random::from_seed(seed)),
+            branches,
             events: TaskMailbox::new(),
             requests: TaskMailbox::new(),
             effects: Mutex::default(),
@@ -137,6 +139,15 @@ impl<P: TokioProcess> TokioHandle<P> {
     pub fn log(&self, line: impl Display) {
         let line = line.to_string();
         self.with_context(move |cx| cx.log(line));
+    }
+
+    /// Asks whether to take a rare branch, as [`Context::buggify`] does.
+    pub fn buggify(&self, name: &'static str) -> bool {
+        let is_taken = self.0.branches.as_ref().is_some_and(|oracle| oracle(name));
+        if is_taken {
+            self.with_context(move |cx| cx.out.sometimes(true, name));
+        }
+        is_taken
     }
 
     /// Reports a step to its specification, as [`Context::step`] does.

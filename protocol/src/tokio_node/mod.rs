@@ -215,7 +215,7 @@ impl<P: TokioProcess> TypedProcess for TokioNode<P> {
     type Message = P::Message;
 
     fn start(&mut self, start: &Start, cx: &mut Context<'_, Self>) {
-        let handle = TokioHandle::new(start, cx.random.next());
+        let handle = TokioHandle::new(start, cx.random.next(), cx.branch_oracle());
         let state = self.state.clone();
         let node = handle.clone();
         let main = async move {

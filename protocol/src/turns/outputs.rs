@@ -209,9 +209,11 @@ pub(crate) fn put_note(bytes: &mut Vec<u8>, note: &HostNote) {
             bytes.u8(json.is_ok().into());
             bytes.block(text.as_bytes());
         }
-        HostNote::LogOpened(_) | HostNote::LogRecovered | HostNote::LogFull(_) | HostNote::LogPosition(_) => {
-            bytes.u8(0)
-        }
+        HostNote::LogOpened(_)
+        | HostNote::LogRecovered
+        | HostNote::WalFlushed
+        | HostNote::LogFull(_)
+        | HostNote::LogPosition(_) => bytes.u8(0),
     }
 }
 

@@ -92,7 +92,8 @@ fn an_assumption_rules_out_only_its_age_and_the_report_says_so() {
 
         let held =
             command(protocol().assumes(assumption), "run --jobs 1 --seeds 0..80 --strict --out", out, 0);
-        assert!(held.contains(&format!("not tested   {age}, as declared;")), "{held}");
+        let untested = held.lines().find(|line| line.starts_with("  not tested")).unwrap();
+        assert!(untested.contains(&format!(" {age}, as declared")), "{held}");
     }
 }
 
@@ -104,7 +105,7 @@ fn a_protocol_may_declare_that_members_stay_unready() {
     let folder = tempfile::tempdir().unwrap();
     let line = "run --jobs 1 --seeds 0..80 --strict --out";
     let report = command(protocol.allow_unready_members(), line, folder.path().to_str().unwrap(), 0);
-    assert!(report.contains("not tested   readiness, as declared;"), "{report}");
+    assert!(report.contains("not tested   the full stack, readiness, as declared;"), "{report}");
 }
 
 #[test]

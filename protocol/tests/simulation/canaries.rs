@@ -168,6 +168,12 @@ fn a_stall_or_a_panic_is_no_catch() {
 }
 
 #[test]
+fn the_loss_of_a_wal_with_records_is_a_sabotage() {
+    let protocol = crate::triggers::counting_protocol().never("none", |line| line.contains("no such line"));
+    assert!((0..30).any(|seed| protocol.run_canary(Canary::LostDisks, seed) == CanaryRun::Survived));
+}
+
+#[test]
 fn the_loss_of_an_empty_log_changes_nothing() {
     let text = report(watched(false, || ()), "--seeds 0..40", 0);
     assert!(text.contains("lost disks: changed nothing in 16 seeds"), "{text}");
@@ -185,7 +191,7 @@ fn a_failure_that_the_seed_has_anyway_is_no_catch() {
 }
 
 #[test]
-fn a_cut_off_node_tells_a_judge_of_convergence_from_a_tautology() {
+fn a_cut_off_node_distinguishes_a_judge_of_convergence_from_a_tautology() {
     assert_eq!(catcher(&gossip(Quirk::None, 100), Canary::CutOffNode).as_deref(), Some("equal"));
     let weak = unjudged_gossip(Quirk::None, 100).converges("equal", |_: &[&Gossip]| true);
     assert!(report(weak, "--seeds 0..40", 1).contains("no judge noticed a cut-off node"));

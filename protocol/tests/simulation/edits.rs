@@ -2,6 +2,7 @@
 
 use crate::operator::run_with_trace;
 use crate::primary::{Bug, Primary, with_registers};
+use crate::run;
 use expect_test::expect;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_harness::process_cluster::ProcessCluster;
@@ -10,7 +11,7 @@ use seedfast_harness::sampler::{Draw, Draws, MILLI, SECOND};
 use seedfast_protocol::prelude::*;
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::trace::TraceReader;
-use seedfast_sim::{Fault, NoTrace, PlanKey, Schedule, Target, Timed, World, list_fired_strikes};
+use seedfast_sim::{Fault, Schedule, Target, Timed, list_fired_strikes};
 use seedfast_typed::Typed;
 
 const SEEDS: usize = 12;
@@ -75,13 +76,7 @@ fn cluster(edit: ScheduleEdit) -> ProcessCluster {
 fn digests<S: Scenario>(with_edit: impl Fn(ScheduleEdit) -> S) -> String {
     let line = |(name, edit): (&str, ScheduleEdit)| {
         let scenario = with_edit(edit);
-        let hashes = (0..PINNED_SEEDS).flat_map(|seed| {
-            let mut plan = scenario.plan(seed);
-            // The digests are those of plans without these settings of the clients.
-            plan.workload.retain(|key, _| ![PlanKey::ValueBits, PlanKey::PatientClients].contains(key));
-            let mut scene = scenario.scene(&plan, seed).unwrap();
-            World::new().run(seed, &plan.schedule, &mut *scene, &mut NoTrace).trace_hash.to_le_bytes()
-        });
+        let hashes = (0..PINNED_SEEDS).flat_map(|seed| run(&scenario, seed).trace_hash.to_le_bytes());
         format!("{:016x}  {name}\n", xxh3_64(&hashes.collect::<Vec<u8>>()))
     };
     EDITS.map(line).concat()
@@ -96,15 +91,15 @@ fn edited_schedules_of_a_protocol_keep_their_traces() {
             .max_message_delay(Duration::from_millis(400))
     };
     expect![[r#"
-        deae486c21199f06  none
-        32c648e2d6d2ce34  remove crashes
-        c066c040dc860dbd  remove plain faults
-        56b734a73fd935b6  halve durations
-        cc34ae776dc84db1  halve times
-        4883fb40c978aca3  move the heal
-        d4440e0f475076c9  swap nodes
-        5b9614314bedb54f  add commands
-        1329e8f832ee416c  reverse
+        481669809cfe915a  none
+        9f7682d5c7e9eecb  remove crashes
+        1cf1ebbb023488d3  remove plain faults
+        3fde9bd4c2d68e73  halve durations
+        a0aa16778a775c73  halve times
+        aa765e779c143fb3  move the heal
+        4bd05b0c3b4e0fd9  swap nodes
+        df85cc3a628e6b57  add commands
+        2504498d4c4ff1be  reverse
     "#]]
     .assert_eq(&digests(protocol));
 }
@@ -112,15 +107,15 @@ fn edited_schedules_of_a_protocol_keep_their_traces() {
 #[test]
 fn edited_schedules_of_a_process_cluster_keep_their_traces() {
     expect![[r#"
-        ebfb2c950b968989  none
-        8bb2817ac0638eb6  remove crashes
-        70dcf7212cc67ecb  remove plain faults
-        110ea01f510373ad  halve durations
-        adceb4effa03fe16  halve times
-        b168b07c80905c09  move the heal
-        72fd1afac2e3be78  swap nodes
-        8cf45b8eafdadb17  add commands
-        20dae7b040432fa8  reverse
+        c437232ccfab5c91  none
+        007a309eab3f4181  remove crashes
+        8bf4fd01bf08ca55  remove plain faults
+        69fa85797e931eaf  halve durations
+        98b0476b88f0de1e  halve times
+        6d5103da18b7e03a  move the heal
+        fe1107d5dc8fac7a  swap nodes
+        b88bee3e05002248  add commands
+        24fce74bfaf637a8  reverse
     "#]]
     .assert_eq(&digests(|edit| cluster(edit).rule("own", own_rule())));
 }

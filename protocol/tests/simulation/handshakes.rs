@@ -1,6 +1,7 @@
 //! Faults reach the first messages of a run, and any message can arrive a second time.
 
 use crate::commands::command;
+use crate::phases::has_usual_length;
 use crate::{run, seeds_with};
 use seedfast_harness::sampler::MILLI;
 use seedfast_protocol::prelude::*;
@@ -75,7 +76,7 @@ fn has_effect(outcome: &Outcome, effect: &str) -> bool {
 fn some_seeds_only_repeat_messages_and_the_first_among_them() {
     let protocol = judged();
     let seeds: Vec<u64> = seeds_with(&protocol, late_copies()).collect();
-    assert!((40..100).contains(&seeds.len()), "{}", seeds.len());
+    assert!((30..75).contains(&seeds.len()), "{}", seeds.len());
     let outcomes: Vec<Outcome> = seeds.iter().map(|seed| run(&protocol, *seed)).collect();
     assert!(outcomes.iter().filter(|outcome| outcome.broken.is_some()).count() > seeds.len() / 2);
     for (effect, _) in outcomes.iter().flat_map(|outcome| &outcome.effects).filter(|(_, times)| **times > 0) {
@@ -170,8 +171,9 @@ fn a_stated_timeout_is_that_of_every_seed_and_reports_name_it() {
         let mut rules = plan.schedule.faults.iter().filter_map(|timed| timed.fault.triggers());
         assert!(rules.all(|rule| rule.timeout == Some(2_000 * MILLI)));
     }
-    let stretched = greeters().main_timeout(Duration::from_secs(2)).plan(0);
-    assert_eq!(stretched.schedule.heal_time(), Some(15_000 * MILLI));
+    let stretched = greeters().main_timeout(Duration::from_secs(2));
+    let usual = (0..).map(|seed| stretched.plan(seed)).find(has_usual_length).unwrap();
+    assert_eq!(usual.schedule.heal_time(), Some(15_000 * MILLI));
 
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().to_str().unwrap();

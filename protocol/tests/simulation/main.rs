@@ -3,6 +3,7 @@
 
 mod ages;
 mod assumptions;
+mod branches;
 mod byzantine;
 mod canaries;
 mod caught;
@@ -30,6 +31,7 @@ mod production;
 mod ready_steps;
 mod regressions;
 mod seeded;
+mod situations;
 mod slow_settings;
 mod stalls;
 mod steps;

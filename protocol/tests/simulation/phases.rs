@@ -7,15 +7,20 @@ use seedfast_harness::sampler::{MILLI, SECOND};
 use seedfast_protocol::prelude::*;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Memory, TraceReader};
-use seedfast_sim::{Fault, PlanKey, Schedule, World, fired_strikes};
+use seedfast_sim::{Fault, Plan, PlanKey, Schedule, World, fired_strikes};
 
 fn schedules(protocol: &Protocol<Gossip>) -> impl Iterator<Item = Schedule> {
     (0..500).map(|seed| protocol.plan(seed).schedule)
 }
 
-/// Returns the share of the seeds whose faults end at this second.
+pub(crate) fn has_usual_length(plan: &Plan) -> bool {
+    !plan.workload.keys().any(|key| matches!(key, PlanKey::RunLength(_)))
+}
+
+/// Returns the share of the seeds of the usual length whose faults end at this second.
 fn percent_healed_at(protocol: &Protocol<Gossip>, second: u64) -> usize {
-    schedules(protocol).filter(|schedule| schedule.heal_time() == Some(second * SECOND)).count() / 5
+    let plans = (0..).map(|seed| protocol.plan(seed)).filter(has_usual_length).take(500);
+    plans.filter(|plan| plan.schedule.heal_time() == Some(second * SECOND)).count() / 5
 }
 
 #[test]
@@ -101,6 +106,8 @@ fn phases_stay_within_the_bounds_of_the_user() {
     for (recovery, heal) in [(5, 3), (20, 10), (600, 30)] {
         assert_eq!(percent_healed_at(&slow().recovers_within(Duration::from_secs(recovery)), heal), 100);
     }
+    let bounded = slow().recovers_within(Duration::from_secs(20));
+    assert!(schedules(&bounded).all(|schedule| schedule.heal_time() <= Some(10 * SECOND)));
     assert_eq!(percent_healed_at(&slow().device_size(2 << 20), 3), 100);
     let timed = FaultRule::of_family(FaultFamily::Crashes).at(std::time::Duration::from_millis(500));
     assert_eq!(percent_healed_at(&slow().rule("timed", timed), 3), 100);

@@ -1,4 +1,4 @@
-//! A node that fails to report a step of a ready specification is told apart from a wrong protocol.
+//! A node that fails to report a step of a ready specification is distinguished from a wrong protocol.
 
 use crate::steps::panic_of;
 use crate::{violation_of, warnings};

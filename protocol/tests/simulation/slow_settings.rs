@@ -102,8 +102,9 @@ fn report(protocol: Protocol<SlowSet>, flags: &str, code: u8) -> String {
 #[track_caller]
 fn is_only_slow(protocol: Protocol<SlowSet>) {
     let text = report(protocol, "--strict", 0);
-    // Only a canary may have lost a write.
-    assert!(text.lines().all(|line| !line.contains("lost") || line.contains("lost disks")), "{text}");
+    // The faults may have lost messages, and a canary may have lost a write.
+    let mut of_judges = text.lines().skip_while(|line| !line.starts_with("  checked"));
+    assert!(of_judges.all(|line| !line.contains("lost") || line.contains("lost disks")), "{text}");
     assert!(text.contains("setting `interval` (") && !text.contains("setting `capacity`"), "{text}");
 }
 
@@ -159,7 +160,7 @@ fn lines_after_an_excused_deadline_are_still_judged() {
         .within(Duration::from_millis(1_000))
         .always("no wait", |log| log.lines().iter().all(|line| line.text != "still waiting"))
         .full_stack_percent(0);
-    let found: BTreeSet<String> = violations(&protocol, 16).map(|violation| violation.invariant).collect();
+    let found: BTreeSet<String> = violations(&protocol, 60).map(|violation| violation.invariant).collect();
     assert_eq!(found, BTreeSet::from(["no wait".to_owned()]));
 }
 

@@ -1,20 +1,24 @@
 //! The commands of the simulator on a failure that a trigger has found.
 
 use crate::commands::command;
+use crate::operator::run_with_trace;
 use crate::run;
 use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_protocol::prelude::*;
+use seedfast_sim::Timed;
+use seedfast_sim::deviation::Deviation;
+use seedfast_sim::trace::TraceReader;
 use seedfast_typed::Typed;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Serialize, Deserialize)]
-enum CountMessage {
+pub(crate) enum CountMessage {
     Count(u64),
 }
 
 /// Announces rising numbers. With the bug, it does so before they are durable.
 #[derive(Default)]
-struct CountingNode {
+pub(crate) struct CountingNode {
     has_bug: bool,
     count: u64,
     wal: TypedWal<u64>,
@@ -161,4 +165,28 @@ fn a_rule_that_can_inject_nothing_is_refused() {
         let refusal = replay_written(7, &rule, 2);
         assert!(refusal.contains(expected), "{refusal}");
     }
+}
+
+pub(crate) fn counting_protocol() -> Protocol<NoClients<CountingNode>> {
+    Protocol::without_clients("counting", 3, |_| CountingNode { has_bug: true, ..CountingNode::default() })
+        .formatted_with(|_, _, _| Ok::<_, String>(Vec::new()))
+}
+
+#[test]
+fn listing_the_triggers_keeps_a_run_with_early_timers() {
+    let protocol = counting_protocol();
+    let mut compared = 0;
+    for seed in 0..60 {
+        let mut plan = protocol.plan(seed);
+        let Some(heal) = plan.schedule.heal_time().filter(|_| plan.schedule.has_triggers()) else { continue };
+        for (number, at) in (1..heal).step_by(heal as usize / 100).enumerate() {
+            plan.schedule.faults.push(Timed::new(at, Deviation::Timer { node: number as u8 % 3, id: 0 }));
+        }
+        plan.schedule.faults.sort_by_key(|timed| timed.at);
+        let (outcome, trace) = run_with_trace(&protocol, seed, &plan);
+        plan.list_drawn_strikes(&mut TraceReader::new(&trace).unwrap().map(Result::unwrap));
+        assert_eq!(run_with_trace(&protocol, seed, &plan).0.events, outcome.events, "seed {seed}");
+        compared += 1;
+    }
+    assert!(compared > 10, "{compared}");
 }

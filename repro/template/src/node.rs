@@ -35,7 +35,7 @@ impl VersionedValue {
     /// Returns the contents after a write. Its contract: they are newer, whatever the two values are.
     pub(crate) fn overwritten(self, value: u64) -> Self {
         let next = VersionedValue { version: self.version + 1, value: Some(value) };
-        debug_assert!(next > self, "{next:?} would not replace {self:?}");
+        ensures!("newer", next > self, "{next:?} would not replace {self:?}");
         next
     }
 }

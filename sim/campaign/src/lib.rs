@@ -19,7 +19,7 @@
 // Only the command line uses all of the engine. The compiler generates no code for what is unused.
 #![cfg_attr(not(feature = "cli"), allow(dead_code, unreachable_pub, unused_imports))]
 
-// `dev/xtask/tests/tidy.rs` has the order in which these rooms may use each other.
+// `dev/xtask/tests/tidy/` has the order in which these rooms may use each other.
 mod base;
 #[cfg(feature = "commands")]
 pub mod cli;

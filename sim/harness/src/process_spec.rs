@@ -206,6 +206,17 @@ impl ProcessObserver {
         self.judge.set_impaired(nodes);
     }
 
+    /// Whether a judge still waits for its condition, and has time left.
+    pub fn is_waiting(&self, at: Instant) -> bool {
+        self.judge.is_waiting() && self.judge.missed_deadlines(at).is_empty() && !self.judge.waives_deadlines
+    }
+
+    /// Sets the end of a run that has lasted for as long as [a judge was waiting](Self::is_waiting).
+    pub fn end_early(&mut self, at: Instant) {
+        // If one still waits, the world is idle, and no line follows.
+        self.end = if self.is_waiting(at) { Instant::from_nanos(Nanos::MAX) } else { at };
+    }
+
     /// Judges the end of the run.
     pub fn final_failures(&self) -> Vec<FailureRecord> {
         let mut failures = Vec::new();

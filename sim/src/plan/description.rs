@@ -172,7 +172,7 @@ macro_rules! effect_kinds {
 
 effect_kinds! {
     Faults, Split, Ring, Quiet, Wipe, Action, Kill, File, Reset, SlowThreads, Hold, Stall, Late, Directed, Triggers,
-    Operator, Upgrade, Byzantine, Lie
+    Operator, Upgrade, Byzantine, Lie, Branch
 }
 
 impl StrikeEffect {
@@ -201,6 +201,7 @@ impl StrikeEffect {
             Self::Operator(step) => vec![EffectField::Step(step)],
             Self::Upgrade { lasts, is_rollback: _ } => vec![Lasts(lasts)],
             Self::Byzantine => Vec::new(),
+            Self::Branch { name: _, skip } => vec![Count(skip)],
             Self::Lie(LieRule { does: _, to, kinds, share, splits: _, echoes: _, key: _, lasts }) => {
                 let fields =
                     [Endpoints(to), EffectField::Kinds(kinds), EffectField::Probability("share", share)];
@@ -278,6 +279,7 @@ impl FaultDescription {
             StrikeEffect::Action { .. } | StrikeEffect::Operator(_) => {
                 Self::IN_SERVICE.category(FaultCategory::Operator)
             }
+            StrikeEffect::Branch { .. } => Self::IN_SERVICE.onset(FaultOnset::BeforeStart),
             StrikeEffect::Wipe { .. } => Self::outage(NodeOutage::Wiped),
             StrikeEffect::Byzantine => Self {
                 outage: Some(NodeOutage::Byzantine),

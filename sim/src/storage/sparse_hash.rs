@@ -58,8 +58,11 @@ fn lanes(bytes: &[u8]) -> Lanes {
 }
 
 #[inline(always)]
-fn add(left: Lanes, right: Lanes) -> Lanes {
-    array::from_fn(|lane| left[lane].wrapping_add(right[lane]))
+fn add(mut left: Lanes, right: Lanes) -> Lanes {
+    for lane in 0..8 {
+        left[lane] = left[lane].wrapping_add(right[lane]);
+    }
+    left
 }
 
 /// Returns what the whole stripes of a block add to the accumulator.

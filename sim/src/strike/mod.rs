@@ -179,6 +179,14 @@ pub enum StrikeEffect {
     Byzantine,
     /// A Byzantine node withholds or changes messages.
     Lie(LieRule),
+    /// The node of a protocol takes a rare branch of its own code, when it asks for that.
+    Branch {
+        /// The name by which it asks.
+        name: String,
+        /// The number of its calls of `buggify` that return false first.
+        #[serde(default)]
+        skip: u32,
+    },
 }
 
 /// When a connection is reset. A request is what the end sends that has opened it, and a reply what the other end sends.
@@ -234,7 +242,8 @@ impl StrikeEffect {
             | Self::Operator(_)
             | Self::Upgrade { .. }
             | Self::Byzantine
-            | Self::Lie(_) => Vec::new(),
+            | Self::Lie(_)
+            | Self::Branch { .. } => Vec::new(),
         }
     }
 

@@ -74,6 +74,9 @@ pub fn strike_sentence(
         StrikeEffect::Directed(step) => step.sentence(&host, &list),
         StrikeEffect::Byzantine => format!("{host} is Byzantine"),
         StrikeEffect::Lie(rule) => rule.sentence(&host, &list(&rule.to), &lasts),
+        StrikeEffect::Branch { name, .. } => {
+            format!("{host} takes the rare branch `{}`", name.escape_debug())
+        }
         StrikeEffect::Wipe { .. } => format!("the disk of {host} is wiped"),
         StrikeEffect::Upgrade { lasts: downtime, is_rollback } => {
             let what =

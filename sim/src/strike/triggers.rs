@@ -1,7 +1,8 @@
 //! Triggers as a plan holds them, and as a trace records those that have fired.
 
-use super::PlannedStrike;
 use super::operator::OperatorStep;
+use super::{PlannedStrike, StrikeEffect};
+use crate::plan::{Plan, PlanKey};
 use crate::schedule::{Fault, Nanos, Ppm, Schedule, Timed};
 use crate::sorting::SharedSort;
 use crate::trace::codec::commands::fired_strike;
@@ -173,5 +174,25 @@ pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, T
 pub fn list_fired_strikes(schedule: &mut Schedule, events: &mut dyn Iterator<Item = Event<'_>>) {
     schedule.remove_triggers();
     schedule.faults.extend(fired_strikes(events).into_iter().map(|(_, timed)| timed));
-    schedule.faults.shared_sort_by_key(|timed| timed.at);
+    // A strike has to wait for its event before any fault of that instant causes it, as an early timer does.
+    let awaits_event = |strike: &PlannedStrike| {
+        strike.is_triggered() || matches!(strike.effect, StrikeEffect::Branch { .. })
+    };
+    let is_waiting = |timed: &Timed| timed.fault.strike().is_some_and(awaits_event);
+    schedule.faults.shared_sort_by_key(|timed| (timed.at, !is_waiting(timed)));
+}
+
+impl Plan {
+    /// Whether its run draws further strikes: by triggers, or as rare branches.
+    #[doc(hidden)]
+    pub fn draws_strikes(&self) -> bool {
+        self.schedule.has_triggers() || self.get(&PlanKey::RareBranches) > Some(0)
+    }
+
+    /// Lists all of those, given the events of its run.
+    #[doc(hidden)]
+    pub fn list_drawn_strikes(&mut self, events: &mut dyn Iterator<Item = Event<'_>>) {
+        list_fired_strikes(&mut self.schedule, events);
+        self.remove(&PlanKey::RareBranches);
+    }
 }

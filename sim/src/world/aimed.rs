@@ -5,7 +5,7 @@
 use super::World;
 use crate::context::QueuedEvent;
 use crate::network::LateDelivery;
-use crate::plan::description::{FaultCategory, FaultDescription};
+use crate::plan::description::{FaultCategory, FaultDescription, FaultRecord};
 use crate::scene::{ClientOutput, Scene};
 use crate::schedule::{Fault, Loss, Nanos, Target};
 use crate::strike::operator::{OperatorStep, OperatorVerb, OperatorWork};
@@ -133,8 +133,8 @@ impl World {
             }
             StrikeEffect::Directed(step) => self.execute_step(number, node, step, scene),
             StrikeEffect::Byzantine => self.cx.byzantine = self.cx.byzantine.with(node),
-            // The scene executes it.
-            StrikeEffect::Lie(_) => {}
+            // The scene executes these.
+            StrikeEffect::Lie(_) | StrikeEffect::Branch { .. } => {}
             // A rule is armed with its limits when the run begins.
             StrikeEffect::Triggers(_) => {}
             // The kernel of a program executes these.
@@ -143,6 +143,18 @@ impl World {
             | StrikeEffect::File { .. }
             | StrikeEffect::Reset { .. }
             | StrikeEffect::SlowThreads { .. } => self.execute_fault(number, strike.into(), scene),
+        }
+    }
+
+    /// Records the rare branches that the last turn has taken, as if triggers had fired those that the plan lacks.
+    #[cold]
+    pub(super) fn record_branches(&mut self, scene: &mut dyn Scene) {
+        while let Some((listed, strike)) = scene.take_branch() {
+            let (number, text) = match listed {
+                Some(number) => (number, traced_sentence(&strike)),
+                None => (self.faults.add(strike.clone().into()), strike_command(&strike)),
+            };
+            self.record_fault(FaultRecord::OfNode, number, strike.node, &text);
         }
     }
 

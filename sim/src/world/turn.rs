@@ -147,14 +147,16 @@ impl World {
         {
             self.storage.acknowledge(n, op);
         }
-        if !node.turn(input, carried, self.rules.halt_on_panic, &mut self.cx) {
-            return;
+        if node.turn(input, carried, self.rules.halt_on_panic, &mut self.cx) {
+            if !self.cx.out.outputs().is_empty() {
+                self.execute_outputs(n, scene);
+            }
+            if self.rules.checks_every_turn {
+                self.check_turn(n, scene);
+            }
         }
-        if !self.cx.out.outputs().is_empty() {
-            self.execute_outputs(n, scene);
-        }
-        if self.rules.checks_every_turn {
-            self.check_turn(n, scene);
+        if self.rules.has_rare_branches {
+            self.record_branches(scene);
         }
     }
 

@@ -8,11 +8,19 @@ use seedfast_sim::{Plan, PlanKey};
 /// Lets the clients follow the length and the kind of their seed.
 pub(super) fn follow_course(plan: &mut Plan, course: &SeedCourse<'_>) {
     let Some(clients) = &course.planner.simulation.clients else { return };
-    if course.length == RunLength::Long && clients.may_grow {
-        plan.set(PlanKey::OperationsFactor, LONG_FACTOR);
-        plan.set(PlanKey::OperationsDrawn, LONG_FACTOR * clients.operations);
-        plan.set(PlanKey::OperationsKept, LONG_FACTOR * clients.operations);
-    }
+    let operations = match course.length {
+        RunLength::Long if clients.may_grow => {
+            plan.set(PlanKey::OperationsFactor, LONG_FACTOR);
+            clients.operations * LONG_FACTOR
+        }
+        RunLength::Sparse(divisor) if clients.may_thin => {
+            plan.set(PlanKey::OperationsDivisor, divisor);
+            clients.operations / divisor
+        }
+        RunLength::Usual | RunLength::Long | RunLength::Brief | RunLength::Sparse(_) => clients.operations,
+    };
+    plan.set(PlanKey::OperationsDrawn, operations);
+    plan.set(PlanKey::OperationsKept, operations);
     let search = course.search();
     if search.has(&STEADY_ENDING) {
         plan.set(PlanKey::EndsSteady, 1);

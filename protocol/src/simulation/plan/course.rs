@@ -9,11 +9,35 @@ use seedfast_harness::sampler::{Draw, Draws, MILLI};
 use seedfast_harness::{ProtocolSearch, TimerProfile, time_stretch};
 use seedfast_sim::{Nanos, Plan, PlanKey};
 
+/// The divisors by which a sparse seed has fewer operations, and the factors by which its faults last longer.
+const SPARSE_DIVISORS: [u64; 3] = [2, 3, 4];
+const SPARSE_FACTORS: [u64; 3] = [1, 2, 3];
+
 /// How a seed spends its time.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum RunLength {
     Usual,
     Long,
+    Brief,
+    /// It has the usual operations divided by this number.
+    Sparse(u64),
+}
+
+impl RunLength {
+    fn key(self) -> Option<PlanKey> {
+        let name = match self {
+            Self::Usual => return None,
+            Self::Long => "long",
+            Self::Brief => "brief",
+            Self::Sparse(_) => "sparse",
+        };
+        Some(PlanKey::RunLength(name.to_owned()))
+    }
+
+    /// Whether a plan was drawn with this length, whatever its divisor.
+    pub(super) fn is_in(self, plan: &Plan) -> bool {
+        self.key().is_some_and(|key| plan.has(&key))
+    }
 }
 
 /// The course of one seed. It begins as that of a seed without any situation.
@@ -103,6 +127,9 @@ impl<'a> SeedCourse<'a> {
         if self.duration != self.restrictions.usual_duration {
             plan.set(PlanKey::WorkloadMillis, self.duration / MILLI);
         }
+        if let Some(key) = self.length.key() {
+            plan.set(key, 0);
+        }
         if let Some(backoff) = self.search().backoff_time() {
             plan.set(PlanKey::GraceMillis, backoff / MILLI);
         }
@@ -131,5 +158,20 @@ pub(super) fn lengthen(course: &mut SeedCourse<'_>, _: &mut Draw) {
     // The product of both factors would outgrow the default device.
     if course.try_duration(course.duration.max(LONG_FACTOR * course.restrictions.usual_duration)) {
         course.length = RunLength::Long;
+    }
+}
+
+pub(super) fn thin_out(course: &mut SeedCourse<'_>, draw: &mut Draw) {
+    course.length = RunLength::Sparse(draw.one_of(&SPARSE_DIVISORS));
+    if !course.restrictions.has_limits {
+        // The default device grows with the time, up to the factor of a long run.
+        let longest = course.duration.max(LONG_FACTOR * course.restrictions.usual_duration);
+        course.try_duration(longest.min(course.duration * draw.one_of(&SPARSE_FACTORS)));
+    }
+}
+
+pub(super) fn halve(course: &mut SeedCourse<'_>, _: &mut Draw) {
+    if course.try_duration(course.duration / 2) {
+        course.length = RunLength::Brief;
     }
 }

@@ -8,6 +8,7 @@ mod clients;
 mod course;
 pub(super) mod deployed;
 pub(super) mod devices;
+mod ending;
 pub(super) mod full_stack;
 mod ids;
 pub(super) mod messages;

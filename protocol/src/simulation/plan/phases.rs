@@ -16,20 +16,23 @@ pub(super) const LONG_FACTOR: u64 = 16;
 const DEFAULT_RECOVERY: Nanos = 10 * SECOND;
 /// A correct protocol may need a few of its longest timers to recover, and leave a few requests without a response meanwhile.
 pub(in crate::simulation) const TIMEOUTS_PER_RECOVERY: u64 = 5;
+/// An election fits into so many main timeouts.
+const SETTLING_TIMEOUTS: u64 = 2;
 /// Every restart reads the whole log, so a larger device makes seeds slower.
 const DEFAULT_DEVICE_SIZE: u64 = 1 << 20;
 
 /// The numbers that shrinking keeps. Lower ones would move all requests, turn founders into spares, or give a correct protocol too little time.
-pub(in crate::simulation) static PINNED: LazyLock<[String; 7]> = LazyLock::new(|| {
+pub(in crate::simulation) static PINNED: LazyLock<[String; 8]> = LazyLock::new(|| {
     use PlanKey::{
-        Founders, GraceMillis, LongestTimerMillis, OperationsFactor, SeedTimeoutMillis, TimeoutMillis,
-        WorkloadMillis,
+        Founders, GraceMillis, LongestTimerMillis, OperationsDivisor, OperationsFactor, SeedTimeoutMillis,
+        TimeoutMillis, WorkloadMillis,
     };
     [
         Founders,
         GraceMillis,
         WorkloadMillis,
         OperationsFactor,
+        OperationsDivisor,
         TimeoutMillis,
         SeedTimeoutMillis,
         LongestTimerMillis,
@@ -43,6 +46,7 @@ pub(in crate::simulation) struct RunPhases {
     /// The time over which the operations are spread.
     pub(in crate::simulation) window: Nanos,
     pub(in crate::simulation) operations_factor: u64,
+    pub(in crate::simulation) operations_divisor: u64,
     /// The main timeout of the protocol.
     pub(in crate::simulation) timeout: Nanos,
     /// The maximum time without progress once the faults have ended.
@@ -54,8 +58,15 @@ pub(in crate::simulation) struct RunPhases {
     pub(in crate::simulation) device_size: u64,
     pub(in crate::simulation) awaits_failover: bool,
     pub(in crate::simulation) paces_requests: bool,
-    pub(in crate::simulation) ends_idle: bool,
-    pub(in crate::simulation) ends_steady: bool,
+    pub(in crate::simulation) ending: RunEnding,
+}
+
+/// What happens after the heal, beside the final operations.
+#[derive(Clone, Copy)]
+pub(in crate::simulation) struct RunEnding {
+    pub(in crate::simulation) is_idle: bool,
+    pub(in crate::simulation) is_steady: bool,
+    pub(in crate::simulation) is_early: bool,
 }
 
 /// The further times that a control run has. They are zero in any other run.
@@ -94,6 +105,7 @@ impl RunPhases {
                 patience: if spec.pins.is_patient { spec.pins.final_wait } else { 0 },
             },
             operations_factor: plan.get(&PlanKey::OperationsFactor).unwrap_or(1).clamp(1, LONG_FACTOR),
+            operations_divisor: plan.get(&PlanKey::OperationsDivisor).unwrap_or(1).clamp(1, LONG_FACTOR),
             timeout,
             recovery: spec.recovery.unwrap_or(recovery),
             // A protocol without checkpoints must not run out of space only because a seed is long.
@@ -104,8 +116,16 @@ impl RunPhases {
                 .unwrap_or(DEFAULT_DEVICE_SIZE * (window / usual).clamp(1, LONG_FACTOR)),
             awaits_failover: is_set(PlanKey::AwaitsFailover),
             paces_requests: is_set(PlanKey::PacesRequests),
-            ends_idle: is_declared && is_set(PlanKey::EndsIdle),
-            ends_steady: is_declared && is_set(PlanKey::EndsSteady),
+            ending: RunEnding {
+                is_idle: is_declared && is_set(PlanKey::EndsIdle),
+                is_steady: is_declared && is_set(PlanKey::EndsSteady),
+                is_early: plan.has(&PlanKey::EndsEarly),
+            },
         }
+    }
+
+    /// Returns the time for which a run with an early end continues once nothing waits.
+    pub(in crate::simulation) fn settling(&self) -> Nanos {
+        SETTLING_TIMEOUTS * self.timeout
     }
 }

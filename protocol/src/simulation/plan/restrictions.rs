@@ -12,6 +12,10 @@ pub(super) enum SeedFreedom {
     MovedHeal,
     /// The faults last many times as long.
     LongFaults,
+    /// They last half as long.
+    ShortFaults,
+    /// The run ends before the deadlines of its judges.
+    EarlyEnd,
     /// The world carries the segments of connections instead of messages.
     Streams,
     Restarts,
@@ -30,13 +34,16 @@ pub(super) struct SeedRestrictions {
     pub(super) usual_duration: Nanos,
     /// The longest time of the faults that the user's device and deadlines allow, if there are any.
     pub(super) max_duration: Option<Nanos>,
+    /// Whether the user has stated any limit that longer faults could exceed, as through a backoff.
+    pub(super) has_limits: bool,
 }
 
 impl SeedRestrictions {
     pub(super) fn of(planner: &ProtocolPlanner<'_>) -> Self {
         use ClusterAssumption::{ConsecutiveIds, EqualDevices, ShortUptimes};
         use SeedFreedom::{
-            LongFaults, LongUptimes, MovedHeal, OwnNetwork, Restarts, SparseIds, Streams, UnequalDevices,
+            EarlyEnd, LongFaults, LongUptimes, MovedHeal, OwnNetwork, Restarts, ShortFaults, SparseIds,
+            Streams, UnequalDevices,
         };
         let spec = &planner.simulation;
         let faults = &spec.processes.faults;
@@ -58,10 +65,12 @@ impl SeedRestrictions {
             ),
             (spec.full_stack_percent == Some(0), "as declared", &[Streams]),
             // An edit may rely on the time of the heal, and on the faults and the ids that it gets.
-            (has_edit, "because of `edit_schedule`", &[MovedHeal, Restarts, SparseIds]),
+            (has_edit, "because of `edit_schedule`", &[MovedHeal, EarlyEnd, Restarts, SparseIds]),
             (has_edit && spec.full_stack_percent.is_none(), "because of `edit_schedule`", &[Streams]),
-            // A rule names its nodes.
-            (!faults.book.rules.is_empty(), "because of a `rule`", &[SparseIds, OwnNetwork]),
+            // Such a judge has no other deadline than the end.
+            (spec.processes.judges.demands_lines(), "because of a judge of the end", &[EarlyEnd]),
+            // A rule names its nodes, and its times may need all of the faults.
+            (!faults.book.rules.is_empty(), "because of a `rule`", &[SparseIds, OwnNetwork, ShortFaults]),
             (spec.processes.has_timed_rule(), "because of a `rule`", &[MovedHeal]),
             (spec.has_own_duration, "because of `faults_for`", &[MovedHeal]),
             (spec.device_size.is_some(), "because of `device_size`", &[LongFaults]),
@@ -86,6 +95,10 @@ impl SeedRestrictions {
         SeedRestrictions {
             forbidden: forbidden.collect(),
             usual_duration,
+            has_limits: spec.device_size.is_some()
+                || deadline.is_some()
+                || spec.costs.has_budget()
+                || spec.clients.as_ref().is_some_and(|clients| clients.has_own_final_wait),
             max_duration: spec.device_size.map(|_| usual_duration).or(of_deadline),
         }
     }

@@ -6,10 +6,13 @@ mod tests;
 
 use super::course::{self, RunLength};
 use super::restrictions::SeedFreedom::{
-    LongFaults, LongUptimes, MovedHeal, OwnNetwork, Restarts, SparseIds, Streams, UnequalDevices,
+    EarlyEnd, LongFaults, LongUptimes, MovedHeal, OwnNetwork, Restarts, ShortFaults, SparseIds, Streams,
+    UnequalDevices,
 };
 use super::row::{Situation, SituationDraw, SituationNeed};
-use super::{clients, devices, full_stack, ids, messages, number, operator, restarts, rollout, uptimes};
+use super::{
+    clients, devices, ending, full_stack, ids, messages, number, operator, restarts, rollout, uptimes,
+};
 use seedfast_harness::assumptions::ClusterAssumption;
 use seedfast_harness::{ClientPattern, SeedShare};
 use seedfast_sim::strike::StrikeEffect;
@@ -20,7 +23,7 @@ pub(super) const SITUATIONS: &[Situation] = &[
     // A mixture with drawn values could break a relation that both keep, as between a heartbeat and a timeout.
     Situation {
         name: "deployed settings",
-        share: SeedShare::percent("deployed", 0..25),
+        share: SeedShare::percent("deployed", 0..15),
         needs: &[SituationNeed::Protocol("a `setting`", |planner| {
             planner.deployable_settings().next().is_some()
         })],
@@ -49,7 +52,29 @@ pub(super) const SITUATIONS: &[Situation] = &[
         uses: &[MovedHeal, LongFaults],
         summary: "the time, the devices and the operations grow sixteenfold. This finds leaks, and what grows with the log",
         draw: SituationDraw::Course(course::lengthen),
-        is_in: |plan| number(plan, PlanKey::OperationsFactor) > 1,
+        is_in: |plan| RunLength::Long.is_in(plan),
+        ..Situation::USUAL
+    },
+    // The requests between two faults take much of the CPU time of a seed, and change little.
+    Situation {
+        name: "sparse runs",
+        share: SeedShare::percent("pace of the run", 0..45),
+        needs: &[SHORT],
+        uses: &[MovedHeal],
+        summary: "a half to a quarter of the operations, and faults for up to three times as long. This finds bugs that need \
+                  many faults in a row",
+        draw: SituationDraw::Course(course::thin_out),
+        is_in: |plan| RunLength::Sparse(1).is_in(plan),
+        ..Situation::USUAL
+    },
+    Situation {
+        name: "brief runs",
+        share: SeedShare::percent("pace of the run", 45..70),
+        needs: &[SHORT],
+        uses: &[MovedHeal, ShortFaults],
+        summary: "the faults last half as long, so that more recoveries are judged",
+        draw: SituationDraw::Course(course::halve),
+        is_in: |plan| RunLength::Brief.is_in(plan),
         ..Situation::USUAL
     },
     // The other seeds stay as they are without an operator, and keep finding those bugs.
@@ -69,7 +94,7 @@ pub(super) const SITUATIONS: &[Situation] = &[
         share: SeedShare::percent("rivals", 0..25),
         needs: &[CHANGING_MEMBERS, OPERATED],
         uses: &[OwnNetwork],
-        summary: "the seed may be of that kind",
+        summary: "the seed is of [that kind](#how-seeds-search), unless an earlier row takes it",
         draw: SituationDraw::Course(|course, _| course.has_rivals = true),
         ..Situation::USUAL
     },
@@ -151,7 +176,7 @@ pub(super) const SITUATIONS: &[Situation] = &[
     // Each such seed takes several times as long as one of the fast world.
     Situation {
         name: "the full stack",
-        share: SeedShare::percent("full stack", 0..5),
+        share: SeedShare::percent("full stack", 0..2),
         stated_percent: |planner| planner.simulation.full_stack_percent,
         uses: &[Streams],
         summary: "the nodes run in [the loop and the transport of `serve`](worlds.md#seeds-of-the-full-stack)",
@@ -222,6 +247,23 @@ pub(super) const SITUATIONS: &[Situation] = &[
         summary: "the monotonic clocks read 50 to 360 days, or pass 2³² ms during the faults. This finds milliseconds in 32 bits",
         draw: SituationDraw::Plan(uptimes::draw),
         is_in: |plan| ClusterAssumption::ShortUptimes.is_violated_by(plan),
+        ..Situation::USUAL
+    },
+    Situation {
+        name: "rare branches",
+        share: SeedShare::percent("rare branches", 0..50),
+        summary: "nodes take some of [the branches that they ask for](buggify.md)",
+        draw: SituationDraw::Plan(|plan, _, _| plan.set(PlanKey::RareBranches, 1)),
+        is_in: |plan| number(plan, PlanKey::RareBranches) > 0,
+        ..Situation::USUAL
+    },
+    Situation {
+        name: "early ends",
+        share: SeedShare::percent("early end", 0..85),
+        uses: &[EarlyEnd],
+        summary: "the run ends two main timeouts after the heal, unless the clients or the judges need longer",
+        draw: SituationDraw::Plan(ending::shorten),
+        is_in: |plan| plan.has(&PlanKey::EndsEarly),
         ..Situation::USUAL
     },
     Situation {

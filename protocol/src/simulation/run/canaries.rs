@@ -14,6 +14,9 @@ use seedfast_sim::{
 };
 use std::cell::Cell;
 
+/// Maximum number of seeds that are run to find out whether anything judges convergence.
+const SURVEY_SEEDS: u64 = 8;
+
 /// What a node has put on its device.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum DeviceContents {
@@ -94,11 +97,15 @@ pub(in crate::simulation) fn applicable(planner: &ProtocolPlanner<'_>) -> Vec<Ca
 
 /// Only a run shows whether the nodes have digests, or whether a `StateJudge` has the method `converged`.
 fn judges_convergence(planner: &ProtocolPlanner<'_>) -> bool {
-    let plan = planner.plan(0);
-    let Ok(mut scene) = protocol_scene(planner, &plan, 0) else { return false };
-    run(&mut scene, &plan, 0);
-    let has_judge = scene.running.judges.borrow().of_states.iter().any(|judge| judge.has_read_end);
-    has_judge || scene.digests.has_compared()
+    let of_seed = |seed| {
+        let plan = planner.plan(seed);
+        let mut scene = protocol_scene(planner, &plan, seed).ok()?;
+        // A known failure may end the run before its final checks.
+        let is_whole = run(&mut scene, &plan, seed).broken.is_none() && !scene.running.is_cut_short();
+        let has_judge = scene.running.judges.borrow().of_states.iter().any(|judge| judge.has_read_end);
+        is_whole.then(|| has_judge || scene.digests.has_compared())
+    };
+    (0..SURVEY_SEEDS).find_map(of_seed).unwrap_or_default()
 }
 
 /// # Errors

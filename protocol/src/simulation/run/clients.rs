@@ -163,7 +163,8 @@ impl<S: TypedService> ProtocolClients<S> {
         workload: &ClientWorkload<S::Request, S::Response>,
         setup: ClientsSetup,
     ) -> Result<Self, String> {
-        let distance = setup.phases.window / workload.settings.operations.max(1);
+        let distance =
+            setup.phases.window / workload.settings.operations.max(1) * setup.phases.operations_divisor;
         let pace = (setup.phases.paces_requests && !workload.has_costly_model())
             .then(|| setup.phases.timeout.min(distance * setup.clients as u64));
         let clients = (0..setup.clients).map(|client| {
@@ -178,7 +179,12 @@ impl<S: TypedService> ProtocolClients<S> {
         });
         Ok(ProtocolClients {
             source: workload.begin(&setup)?,
-            log: OperationLog::new(setup.nodes, setup.clients, workload.sessions(), setup.phases.ends_idle),
+            log: OperationLog::new(
+                setup.nodes,
+                setup.clients,
+                workload.sessions(),
+                setup.phases.ending.is_idle,
+            ),
             failover: (setup.phases.awaits_failover && workload.sessions() != SessionScope::Server)
                 .then(|| FailoverWatch::new(setup.phases.timeout)),
             clients: clients.collect(),

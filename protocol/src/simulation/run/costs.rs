@@ -142,13 +142,17 @@ impl CostJudge {
             .map_or(0, |clients| clients.operations.saturating_mul(phases.operations_factor));
         // A seed that is longer than usual, but has no more requests, would measure only heartbeats.
         let usual = nanos(spec.processes.faults.duration).saturating_mul(time_stretch(phases.timeout));
-        let ignores_traffic = phases.window / phases.operations_factor > usual;
+        let ignores_traffic =
+            phases.window / phases.operations_factor > usual || phases.operations_divisor > 1;
         // A stored plan without the key keeps the threshold with which its trace was written.
-        let is_strict = plan.has(&PlanKey::StrictStorms)
-            || !spec.assumptions.is_empty()
-            || spec.costs.budget != CostBudget::new();
+        let is_strict =
+            plan.has(&PlanKey::StrictStorms) || !spec.assumptions.is_empty() || spec.costs.has_budget();
         let storm_threshold = if is_strict { StormThreshold::Strict } else { StormThreshold::Lenient };
         Ok(CostJudge { storm_threshold, operations, ignores_traffic, ..spec.costs.clone() })
+    }
+
+    pub(in crate::simulation) fn has_budget(&self) -> bool {
+        self.budget != CostBudget::new()
     }
 
     /// Measures a run that has had no other failure, and returns the limits that it exceeds.

@@ -78,7 +78,8 @@ impl ProtocolScene {
                 self.prepare_growth(NodeId(strike.node), bytes);
             }
         }
-        if matches!(strike.effect, StrikeEffect::Quiet { .. }) {
+        if let StrikeEffect::Quiet { lasts } = strike.effect {
+            self.branches.iter().for_each(|branches| branches.silence(at.as_nanos().saturating_add(lasts)));
             self.running.each_byzantine(ByzantineNode::heal);
         }
         let byzantine =

@@ -3,6 +3,7 @@
 //! `setup` builds the `scene`, which connects them, and `verdict` decides whether it has failed.
 
 mod ages;
+mod branches;
 pub(super) mod byzantine;
 pub(super) mod canaries;
 pub(super) mod clients;
@@ -11,6 +12,7 @@ pub(super) mod commits;
 pub(super) mod costs;
 mod digests;
 pub(super) mod directed;
+mod early_end;
 mod export;
 mod failover;
 mod faults;

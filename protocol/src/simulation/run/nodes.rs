@@ -250,6 +250,14 @@ impl RunningNodes {
         self.slots.iter().for_each(|slot| slot.record.borrow_mut().halts.clear());
     }
 
+    /// Whether a node without damage has halted since the heal.
+    pub(super) fn has_halted(&self) -> bool {
+        self.slots
+            .iter()
+            .map(|slot| slot.record.borrow())
+            .any(|record| !record.is_broken && !record.halts.is_empty())
+    }
+
     /// Returns a node that halts again and again, with its last reason. A quorum of the others would hide that.
     pub(super) fn restart_loop(&self) -> Option<(NodeId, String)> {
         self.slots.iter().zip(0..).find_map(|(slot, node)| {
@@ -275,7 +283,7 @@ impl RunningNodes {
     #[inline(always)]
     fn state_without_nodes(&self) -> ClusterState<'_> {
         ClusterState {
-            first: Default::default(),
+            first: [const { None }; _],
             rest: Vec::new(),
             host: &self.host,
             impaired: self.impaired.get(),

@@ -1,10 +1,12 @@
 //! One run of a protocol: connects its nodes, clients and judges to the world. `verdict` decides whether it has failed.
 
 use super::ages::RunAges;
+use super::branches::RareBranches;
 use super::byzantine::{ByzantineNode, LieMaker};
 use super::clients::SimulatedClients;
 use super::costs::CostJudge;
 use super::digests::DigestJudge;
+use super::early_end::SettlingRun;
 use super::full_stack::{ClientLinks, StackNode, stored_members};
 use super::messaging::change_link_timeout;
 use super::nodes::{RunningNodes, TYPED_EVENT};
@@ -22,7 +24,7 @@ use seedfast_boundary::{
 use seedfast_campaign::TimeScale;
 use seedfast_harness::{FaultBudget, ProcessObserver};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::strike::PlannedStrike;
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, FailureRecord, Fault, Formatted, Nanos, NodeTraffic,
     OperatorWork, ProcessHost, Progress, Scene, Seen, StormThreshold, Violation,
@@ -49,6 +51,9 @@ pub(in crate::simulation) struct ProtocolScene {
     /// The devices of each node.
     pub(super) devices: Vec<Formatted>,
     pub(super) ages: RunAges,
+    pub(super) branches: Option<RareBranches>,
+    /// Present if the run lasts only until its judges are satisfied.
+    pub(super) early_end: Option<SettlingRun>,
     pub(in crate::simulation) running: Rc<RunningNodes>,
     pub(super) has_small_limits: bool,
     pub(super) clients: Option<Box<dyn SimulatedClients>>,
@@ -125,10 +130,13 @@ impl ProtocolScene {
 impl Scene for ProtocolScene {
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         let config = self.config_of(node);
-        let process = match self.builds_if_old(node) {
+        let mut process = match self.builds_if_old(node) {
             Some(builds) => builds.old_process(&self.definition, &config),
             None => self.running.watch_panics(node, || self.definition.process(&config)),
         };
+        if let Some(branches) = &self.branches {
+            process.set_branch_oracle(branches.oracle(node));
+        }
         let process = WatchedProcess::new(self.running.clone(), node, process);
         match self.is_full_stack() {
             true => Box::new(StackNode::new(process, &self.definition, config)),
@@ -229,12 +237,13 @@ impl Scene for ProtocolScene {
     }
 
     fn needs_time_of_turns(&self) -> bool {
-        self.is_full_stack() || self.has_own_judge || self.lies.is_some()
+        self.is_full_stack() || self.has_own_judge || self.lies.is_some() || self.branches.is_some()
     }
 
     fn before_turn(&mut self, at: Instant) {
         self.running.inner.borrow_mut().now = at;
         self.running.host.now.set(at);
+        self.branches.iter().for_each(|branches| branches.set_time(at));
     }
 
     fn process_host(&self) -> Option<Rc<dyn ProcessHost>> {
@@ -297,7 +306,15 @@ impl Scene for ProtocolScene {
         if self.operated.as_mut().is_some_and(|cluster| cluster.postpones(number, strike, &self.budget)) {
             return None;
         }
+        if let (StrikeEffect::Branch { .. }, Some(branches)) = (&strike.effect, &self.branches) {
+            branches.arm(number, strike);
+            return None;
+        }
         self.observer.aim(at, number, strike)
+    }
+
+    fn take_branch(&mut self) -> Option<(Option<u32>, PlannedStrike)> {
+        self.branches.as_ref()?.take_unrecorded()
     }
 
     fn due_strike(&mut self) -> Option<(u32, NodeId)> {
@@ -314,6 +331,7 @@ impl Scene for ProtocolScene {
         change_link_timeout(&mut self.definition, &self.running, LINK_TIMEOUT);
         self.observer.healed(at);
         self.running.healed();
+        self.branches.iter().for_each(|branches| branches.silence(Nanos::MAX));
         self.running.each_byzantine(ByzantineNode::heal);
         if let Some(cluster) = &mut self.operated {
             cluster.healed(&self.budget);
@@ -334,7 +352,9 @@ impl Scene for ProtocolScene {
         let settled = self.healed?.as_nanos() + self.observer.grace;
         let deadline = Instant::from_nanos(settled.max(last_progress) + self.recovery);
         let is_waiting = self.outstanding().is_some() || self.digests.is_waiting();
-        is_waiting.then(|| deadline.min(at + self.extension))
+        let halted_after = self.healed.filter(|_| self.running.has_halted());
+        let of_lines = self.early_end.as_mut().and_then(|end| end.later(at, &self.observer, halted_after));
+        is_waiting.then(|| deadline.min(at + self.extension)).max(of_lines)
     }
 
     fn progress(&self) -> Progress {
@@ -355,6 +375,8 @@ impl Scene for ProtocolScene {
         self.costs.is_left_out |= self.running.script.get().is_some();
         // It is stated for this build.
         self.costs.is_left_out |= self.running.builds.get().is_some();
+        // A rare branch may be wasteful.
+        self.costs.is_left_out |= self.branches.as_ref().is_some_and(RareBranches::has_taken_any);
         self.costs.traffic = traffic;
     }
 
@@ -400,6 +422,7 @@ impl Scene for ProtocolScene {
                 .expect("no-judges", self.digests.has_compared(), || Doubt::new(what, remedy));
         }
         self.digests.evidence(evidence);
+        self.branches.iter().for_each(|branches| branches.evidence(evidence));
         self.running.host.evidence(evidence);
         self.running.builds.get().inspect(|builds| builds.evidence(evidence));
         self.budget.evidence(evidence);

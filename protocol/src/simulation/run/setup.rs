@@ -1,10 +1,12 @@
 //! Builds the scene of a plan.
 
 use super::ages::RunAges;
+use super::branches::RareBranches;
 use super::clients::ClientsSetup;
 use super::costs::CostJudge;
 use super::digests::DigestJudge;
 use super::directed::ScriptInbox;
+use super::early_end::SettlingRun;
 use super::full_stack::{ClientLinks, SimulatedApplication};
 use super::host::LibraryHost;
 use super::judges::{RunningJudge, RunningJudges};
@@ -79,10 +81,12 @@ fn hosted_scene(
         specifications: spec.specifications.clone(),
         demands_readiness: plan.has(&PlanKey::EndsReady) && !planner.definition.allows_unready_members,
     };
+    let branches = RareBranches::of_run(plan, Draws::new(spec.processes.name, seed), phases.window);
     host.options.set(HostedRunOptions {
         has_conditions_first: plan.has(&PlanKey::ConditionsFirst),
         vacant_ids: plan.vacant_ids(),
         needs_final_time: judges.demands_readiness,
+        has_rare_branches: branches.is_some(),
     });
     let running = Rc::new(RunningNodes::new(
         DecidedMembers::new(founders, nodes, planner.definition.changes_members || spec.old.is_some()),
@@ -108,7 +112,7 @@ fn hosted_scene(
     let workers = script.or(operator).map_or(plan.schedule.clients, |id| id.0);
     let clients = spec.clients.as_ref().filter(|_| workers > 0).map(|clients| {
         let drawn = number(plan, PlanKey::OperationsDrawn)
-            .min(clients.operations.saturating_mul(phases.operations_factor));
+            .min(clients.operations.saturating_mul(phases.operations_factor) / phases.operations_divisor);
         let application =
             |id: u8| SimulatedApplication::new(planner.definition.name, id, &links[usize::from(id)]);
         let draws = Draws::new(spec.processes.name, seed);
@@ -148,6 +152,8 @@ fn hosted_scene(
         },
         devices: PeerSet::first(all.into()).iter().map(devices).collect::<Result<_, _>>()?,
         ages: RunAges::of(plan),
+        branches,
+        early_end: phases.ending.is_early.then(|| SettlingRun::new(&phases)),
         links,
         has_small_limits: running.message_limit.is_some() || number(plan, PlanKey::SmallDevice) > 0,
         running,

@@ -143,6 +143,9 @@ impl ProtocolScene {
             self.failures.push(failure);
         }
         self.excuse_impaired();
+        if self.early_end.is_some() && self.healed.is_some() {
+            self.observer.end_early(at);
+        }
         let of_lines = self.unexcused(self.observer.final_failures(), |failure| match failure.class {
             FailureClass::Deadline => Some(TimeDependence::Stall),
             _ => Some(TimeDependence::Missing),

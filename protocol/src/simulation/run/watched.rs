@@ -73,6 +73,7 @@ impl WatchedProcess {
                 contents.set(DeviceContents::Data);
                 self.measure(SizedItem::Record, bytes as usize, limit as usize)
             }
+            HostNote::WalFlushed => contents.set(DeviceContents::Data),
             // A log without a checkpoint has been recovered.
             HostNote::Checkpoint { bytes: 0, .. } => {}
             HostNote::Checkpoint { bytes, limit } => {

@@ -42,6 +42,8 @@ impl<S: TypedService> Protocol<S> {
             count,
             operations: workload.settings.operations,
             may_grow: workload.may_grow(),
+            may_thin: workload.may_thin(),
+            has_own_final_wait: workload.has_own_final_wait(),
             allows_local_writes: workload.allows_local_writes(),
             timeout: nanos(workload.settings.timeout),
             value_bits: workload.value_bits(),
@@ -180,7 +182,7 @@ impl<S: TypedService> Protocol<S> {
         self
     }
 
-    /// Sets the time for which faults are injected. By default it is 3 s, and longer for timers of seconds and in a few seeds.
+    /// Sets the time for which faults are injected. By default seeds vary it around 3 s, or more for timers of seconds.
     ///
     /// # Panics
     /// If it is below 100 ms.
@@ -263,7 +265,7 @@ impl<S: TypedService> Protocol<S> {
         self
     }
 
-    /// Sets the share of the seeds whose nodes run in the real loop, transport and front end. It is 5 by default. With
+    /// Sets the share of the seeds whose nodes run in the real loop, transport and front end. It is 2 by default. With
     /// `edit_schedule` it is 0, because an edit means messages, and would get the segments of connections.
     ///
     /// # Panics

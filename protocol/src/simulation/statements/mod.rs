@@ -77,6 +77,10 @@ pub(in crate::simulation) struct ClientsSpec {
     pub(in crate::simulation) operations: u64,
     /// Whether a long seed may have more operations.
     pub(in crate::simulation) may_grow: bool,
+    /// Whether a sparse seed may have fewer.
+    pub(in crate::simulation) may_thin: bool,
+    /// Whether the user has stated `final_read_after`.
+    pub(in crate::simulation) has_own_final_wait: bool,
     pub(in crate::simulation) allows_local_writes: bool,
     pub(in crate::simulation) timeout: Nanos,
     pub(in crate::simulation) value_bits: u64,

@@ -62,7 +62,8 @@ impl CanaryTally {
 
     /// Whether further seeds could still make the campaign doubtful.
     fn is_undecided(&self) -> bool {
-        !self.has_catch() && (1..CONCLUSIVE_SEEDS).contains(&self.sabotaged_seeds)
+        let has_work = self.results.iter().any(|result| self.needs_seed(result));
+        has_work && !self.has_catch() && self.sabotaged_seeds < CONCLUSIVE_SEEDS
     }
 
     /// Runs a seed with each canary that still needs one. `None` means that a run was abandoned.

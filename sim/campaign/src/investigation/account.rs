@@ -9,6 +9,7 @@ use crate::run::trial::Trial;
 use crate::show::picture::PictureUse;
 use crate::show::{self, Drawing};
 use crate::shrink::Shrunk;
+use crate::shrink::UNLISTED;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::{FailureRecord, Nanos, PlanKey, ProgramFault, Scenario, names_node};
 use std::ops::RangeInclusive;
@@ -264,7 +265,9 @@ impl RunAccount<'_> {
             shrunk.before.faults.iter().filter(|timed| timed.fault != seedfast_sim::Fault::Heal).count();
         let kept =
             if number > 0 && before > number { format!("{number} of {before} faults") } else { faults };
-        if shrunk.is_whole || number == 0 {
+        if shrunk.case.plan.draws_strikes() {
+            format!("{kept} injected (not minimal: {UNLISTED}; the shrunk run follows)")
+        } else if shrunk.is_whole || number == 0 {
             format!("minimal reproduction: {kept} (the shrunk run follows)")
         } else {
             format!(

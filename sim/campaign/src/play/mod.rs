@@ -143,6 +143,7 @@ fn select(
     let scenario = named?;
     let mut plan = execute::plan(scenario, 0)?;
     plan.schedule.remove_triggers();
+    plan.remove(&seedfast_sim::PlanKey::RareBranches);
     plan.schedule.faults.retain(|timed| !moves::is_disturbance(&timed.fault));
     Ok(vec![Level::new(scenario, 0, plan)])
 }

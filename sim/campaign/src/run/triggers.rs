@@ -7,7 +7,7 @@ use crate::base::user_error::UserError;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::trace::EventKind;
-use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed, World, list_fired_strikes};
+use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed, World};
 
 /// This is enough for a few elections, and leaves the fault within a run of a few seconds.
 const EXTRA_WAIT: Nanos = 1_000_000_000;
@@ -51,13 +51,14 @@ pub(crate) fn extend_deadlines(schedule: &mut Schedule) {
     }
 }
 
-/// Returns the same run with one entry for each trigger that fires, which waits for its event; `None` without triggers.
+/// Returns the same run with one entry for each trigger that fires, which waits for its event, and for each rare branch;
+/// `None` if it draws neither.
 pub(crate) fn listed(scenario: &'static dyn Scenario, case: &Trial) -> Result<Option<Trial>, UserError> {
-    if !case.plan.schedule.has_triggers() {
+    if !case.plan.draws_strikes() {
         return Ok(None);
     }
     let mut listed = case.clone();
-    list_fired_strikes(&mut listed.plan.schedule, &mut events::read(&trace_of(scenario, case)?));
+    listed.plan.list_drawn_strikes(&mut events::read(&trace_of(scenario, case)?));
     Ok(Some(listed))
 }
 

@@ -27,17 +27,24 @@ const SAMPLED_PLANS: u64 = 64;
 /// Returns a case with the heal and the time after it that shrinking has cut off, if it has. Without them, a run that is
 /// delayed a little would end before its judge has seen anything, and count as held.
 pub(crate) fn uncut(scenario: &dyn Scenario, case: &Trial) -> Option<Trial> {
-    let drawn = execute::plan(scenario, case.seed).ok()?.schedule;
-    let drawn_heal = drawn.heal_time()?;
+    let drawn = execute::plan(scenario, case.seed).ok()?;
     let mut longer = case.clone();
+    // The end of such a plan leaves the time for its judges to the run.
+    if drawn.has(&PlanKey::EndsEarly) {
+        longer.plan.set(PlanKey::EndsEarly, 0);
+    }
+    let drawn = drawn.schedule;
+    let drawn_heal = drawn.heal_time()?;
     let schedule = &mut longer.plan.schedule;
     let heal = schedule.heal_time().unwrap_or_else(|| {
-        let at = drawn_heal.max(schedule.end);
+        // The seed of a stored plan may draw another time today.
+        let own = case.plan.get(&PlanKey::WorkloadMillis).and_then(|millis| millis.checked_mul(1_000_000));
+        let at = own.unwrap_or(drawn_heal).max(schedule.end);
         schedule.faults.push(Timed::new(at, Fault::Heal));
         at
     });
-    schedule.end = heal.checked_add(drawn.end.checked_sub(drawn_heal)?)?;
-    (schedule.end > case.plan.schedule.end && schedule.check().is_ok()).then_some(longer)
+    schedule.end = schedule.end.max(heal.checked_add(drawn.end.checked_sub(drawn_heal)?)?);
+    (schedule.check().is_ok() && longer.plan != case.plan).then_some(longer)
 }
 
 /// Returns the strike, without its durations, if a fault is a step of an operator. Judges and programs may rely on those.

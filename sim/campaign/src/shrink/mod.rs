@@ -44,6 +44,9 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+/// Why a shrunk plan that still draws strikes may have more faults than it needs.
+pub(crate) const UNLISTED: &str = "the faults that the run draws could not be removed singly";
+
 /// The resources for shrinking a case.
 #[derive(Clone, Copy)]
 pub(crate) struct ShrinkResources {
@@ -375,10 +378,12 @@ impl Shrunk {
             "  tried        {} in {}{}",
             count(self.looked_at, "case"),
             human(self.wall.as_nanos()),
-            if self.is_whole {
-                ", and nothing simpler breaks"
+            if !self.is_whole {
+                "; the time limit was reached (--for sets a longer one)".to_owned()
+            } else if self.case.plan.draws_strikes() {
+                format!("; not minimal, because {UNLISTED}")
             } else {
-                "; the time limit was reached (--for sets a longer one)"
+                ", and nothing simpler breaks".to_owned()
             }
         );
         if let Some(rate) = self.bundle.variation_rate {

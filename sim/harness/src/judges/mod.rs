@@ -173,7 +173,9 @@ impl Judges {
         self.0.iter().filter_map(|(_, rule)| rule.recovery()).max()
     }
 
-    pub(crate) fn demands_lines(&self) -> bool {
+    /// Whether a judge requires lines by the end of the run, without a deadline of its own.
+    #[doc(hidden)]
+    pub fn demands_lines(&self) -> bool {
         self.0.iter().any(|(_, rule)| match rule {
             LogRule::Lines(rule) => matches!(**rule, LineRule::AtEnd(_) | LineRule::Has(..)),
             rule => matches!(rule, LogRule::AtEnd(_)),

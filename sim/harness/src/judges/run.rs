@@ -177,7 +177,7 @@ pub struct LogJudge {
     /// The incarnation of each node, and the first line since its program started.
     starts: BTreeMap<NodeId, (Incarnation, usize)>,
     healed: Option<Instant>,
-    waives_deadlines: bool,
+    pub(crate) waives_deadlines: bool,
 }
 
 impl LogJudge {
@@ -365,7 +365,7 @@ impl LogJudge {
         open.filter_map(|(name, rule, _)| Some((*name, rule.deadline()?)))
     }
 
-    fn missed_deadlines(&self, now: Instant) -> Vec<FailureRecord> {
+    pub(crate) fn missed_deadlines(&self, now: Instant) -> Vec<FailureRecord> {
         if self.waives_deadlines {
             return Vec::new();
         }

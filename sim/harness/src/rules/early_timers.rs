@@ -27,14 +27,18 @@ enum EarlyPattern {
 }
 
 /// The patterns, each with how often it occurs within a timeout.
-const PATTERNS: [(EarlyPattern, u64); 10] = [
+const PATTERNS: [(EarlyPattern, u64); 14] = [
+    (Single, 16),
     (Single, 16),
     (Wave, 8),
     (Wave, 16),
-    (Wave, 16),
+    (Partition, 3),
     (Partition, 3),
     (Partition, 5),
+    (Partition, 5),
     (Partition, 8),
+    (Partition, 8),
+    (Partition, 12),
     (Partition, 12),
     (Restart, 4),
     (Restart, 8),

@@ -97,7 +97,7 @@ pub const SEED_KINDS: &[SeedKind] = &[
     },
     SeedKind {
         name: "late copies",
-        share: SeedShare::percent("late copies", 0..4),
+        share: SeedShare::percent("late copies", 0..3),
         requires: &[UNBOUNDED_DELAYS],
         summary: "nothing is lost, and messages [arrive again later](#late-messages). This finds handshakes that take a \
                   repeated message for a new one",
@@ -110,7 +110,7 @@ pub const SEED_KINDS: &[SeedKind] = &[
     },
     SeedKind {
         name: "rolling outage",
-        share: SeedShare::percent("kind of seed", 0..6),
+        share: SeedShare::percent("kind of seed", 0..10),
         summary: "one minority after another is cut off or paused for longer than a lease",
         draw: |seed| {
             let mut schedule = seed.rounds();
@@ -123,7 +123,7 @@ pub const SEED_KINDS: &[SeedKind] = &[
     },
     SeedKind {
         name: "reordering",
-        share: SeedShare::percent("kind of seed", 27..33),
+        share: SeedShare::percent("kind of seed", 21..24),
         summary: "all nodes keep working, while up to half of the messages are delayed by up to 160 ms. This finds races \
                   between proposers",
         draw: |seed| seed.with_faults(&|draft| draft.add_reordering(&mut seed.draws.of("reordering"))),
@@ -131,7 +131,7 @@ pub const SEED_KINDS: &[SeedKind] = &[
     },
     SeedKind {
         name: "triggered cuts",
-        share: SeedShare::percent("kind of seed", 33..60),
+        share: SeedShare::percent("kind of seed", 24..60),
         summary: "a node is cut off or paused, or its traffic is held back",
         draw: |seed| seed.with_triggers(TriggerPattern::Cuts),
         ..SeedKind::USUAL
@@ -145,14 +145,14 @@ pub const SEED_KINDS: &[SeedKind] = &[
     },
     SeedKind {
         name: "triggered stalls",
-        share: SeedShare::percent("kind of seed", 70..85),
+        share: SeedShare::percent("kind of seed", 70..87),
         summary: "a node is cut off while its disk stalls, and all crash while it catches up",
         draw: |seed| seed.with_triggers(TriggerPattern::Stalls),
         ..SeedKind::USUAL
     },
     SeedKind {
         name: "late messages",
-        share: SeedShare::percent("kind of seed", 85..100),
+        share: SeedShare::percent("kind of seed", 87..100),
         summary: "triggers, and [messages that are very late](#late-messages)",
         draw: |seed| seed.with_triggers(TriggerPattern::LateMessages),
         ..SeedKind::USUAL
@@ -188,7 +188,7 @@ pub(super) const SEED_ADDITIONS: &[SeedAddition] = &[
     },
     SeedAddition {
         name: "duplicates",
-        share: SeedShare::percent("duplicates", 0..20),
+        share: SeedShare::percent("duplicates", 0..15),
         requires: &[],
         summary: "up to 30 % of the messages arrive twice",
         draw: |draft, _, draw| draft.add_duplicates(draw),
@@ -204,7 +204,7 @@ pub(super) const SEED_ADDITIONS: &[SeedAddition] = &[
     QUICK_RESTARTS,
     SeedAddition {
         name: "more quick restarts",
-        share: SeedShare::percent("quick restarts", 10..40),
+        share: SeedShare::percent("quick restarts", 5..35),
         requires: &[TESTS_LEASES],
         summary: "the same, because a node may discard a promise when it restarts",
         ..QUICK_RESTARTS
@@ -222,7 +222,7 @@ pub(super) const SEED_ADDITIONS: &[SeedAddition] = &[
 /// The cluster has to serve steadily after the workload.
 pub const STEADY_ENDING: SeedAddition = SeedAddition {
     name: "a steady ending",
-    share: SeedShare::percent("steady ending", 0..12),
+    share: SeedShare::percent("steady ending", 0..22),
     requires: &[TOLERATES],
     summary: "the cluster has to [serve steadily](assumptions.md#lasting-faults) after the workload",
     // The delays of a drawn network or disk outlast the heal, and may rightly cause elections.
@@ -234,7 +234,7 @@ pub const STEADY_ENDING: SeedAddition = SeedAddition {
 
 const QUICK_RESTARTS: SeedAddition = SeedAddition {
     name: "quick restarts",
-    share: SeedShare::percent("quick restarts", 0..10),
+    share: SeedShare::percent("quick restarts", 0..5),
     requires: &[],
     summary: "nodes restart within a millisecond, again and again",
     draw: |draft, search, draw| draft.add_quick_restarts(search.timeout, draw),

@@ -43,8 +43,7 @@ pub struct ProtocolSearch<'a> {
 
 /// The seeds whose draw by `key`, a number below `total`, is in `range`. Rows with one key divide one draw among them.
 pub struct SeedShare {
-    /// The key of the draw.
-    pub key: &'static str,
+    pub(super) key: &'static str,
     pub(super) range: Range<u64>,
     pub(super) total: u64,
 }
@@ -147,6 +146,11 @@ impl SeedShare {
     pub fn with_percent(&self, percent: Option<u64>) -> Self {
         let own = || SeedShare { range: self.range.clone(), ..*self };
         percent.map_or_else(own, |percent| Self::percent(self.key, 0..percent))
+    }
+
+    /// Whether it has the key of another share, and some of its seeds. Both would then have the same further numbers.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.key == other.key && self.range.start < other.range.end && other.range.start < self.range.end
     }
 
     /// Returns the further numbers of its key, if it contains a seed.

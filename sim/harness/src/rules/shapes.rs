@@ -160,6 +160,8 @@ impl FaultShape {
             EffectKind::File | EffectKind::Quiet | EffectKind::Wipe => false,
             EffectKind::Action | EffectKind::Operator | EffectKind::Directed => false,
             EffectKind::Upgrade | EffectKind::Byzantine | EffectKind::Lie => false,
+            // A node asks for it.
+            EffectKind::Branch => false,
         }
     }
 

@@ -3,7 +3,7 @@
 use super::SITUATIONS;
 use crate::simulation::plan::row::{Situation, SituationNeed};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/protocols/situations.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/protocols/search.md");
 const HEAD: &str = "| situation | share | needs | what happens |\n|---|---|---|---|\n";
 
 fn row(Situation { name, share, needs, summary, .. }: &Situation) -> String {
@@ -27,7 +27,7 @@ fn the_manual_has_the_table() {
 fn each_row_has_a_name_and_draws_of_its_own() {
     for (index, row) in SITUATIONS.iter().enumerate() {
         assert!(!row.name.is_empty() && !row.summary.is_empty(), "row {index} lacks its words");
-        let is_taken = |other: &Situation| other.name == row.name || other.share.key == row.share.key;
-        assert!(!row.share.key.is_empty() && !SITUATIONS[..index].iter().any(is_taken), "`{}`", row.name);
+        let is_taken = |other: &Situation| other.name == row.name || other.share.overlaps(&row.share);
+        assert!(!SITUATIONS[..index].iter().any(is_taken), "`{}`", row.name);
     }
 }

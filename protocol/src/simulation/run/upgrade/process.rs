@@ -15,7 +15,7 @@ use seedfast_campaign::OLD_PROGRAM_FAILED;
 use seedfast_campaign::panics::quietly;
 use seedfast_runtime::recording::put_input;
 use seedfast_sim::{CLUSTER, FailureRecord};
-use seedfast_typed::{MALFORMED_REQUEST, Messaging, MetricSet};
+use seedfast_typed::{BranchOracle, MALFORMED_REQUEST, Messaging, MetricSet};
 use std::any::Any;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -318,6 +318,9 @@ impl InspectableProcess for OldNodeProcess {
     fn set_messaging(&mut self, messaging: Messaging) {
         self.messaging = Some(messaging);
     }
+
+    // An old program cannot ask within its turn.
+    fn set_branch_oracle(&mut self, _: BranchOracle) {}
 
     // A run with old nodes has no Byzantine ones.
     fn intercept_messages(&mut self) {}

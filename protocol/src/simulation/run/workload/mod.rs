@@ -140,6 +140,7 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     }
 
     /// Sets the time that replicas get to converge before the final reads of a ready workload; 1 s by default.
+    /// Linearizable registers need none, so most of their seeds wait only for one main timeout.
     pub fn final_read_after(mut self, time: impl Into<Duration>) -> Self {
         self.settings.final_read_after = time.into();
         self.fixed.final_read_after = true;
@@ -210,15 +211,13 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
             ));
         }
         let source = (self.factory)(self.settings_for(&setup.phases), setup);
-        Ok(if setup.phases.ends_steady { Box::new(SteadySource::new(source, setup)) } else { source })
+        Ok(if setup.phases.ending.is_steady { Box::new(SteadySource::new(source, setup)) } else { source })
     }
 
     /// Returns a power of two that exceeds the number of values in a run, with room for the writes after the faults.
     fn needed_values(&self) -> u64 {
-        let has_transactions =
-            matches!(self.settings.kind, WorkloadKind::ListAppend | WorkloadKind::RwRegister);
         // A `cas` that has to fail also expects a value of its own.
-        let per_operation = if has_transactions { self.settings.max_transaction_length } else { 2 };
+        let per_operation = if self.has_transactions() { self.settings.max_transaction_length } else { 2 };
         (self.settings.operations * per_operation + FINAL_VALUES).next_power_of_two()
     }
 
@@ -241,6 +240,19 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
         !self.fixed.operations && self.fixed.value_limit.is_none() && !self.has_costly_model()
     }
 
+    /// Whether a sparse seed may have fewer operations. The anomalies of transactions need many, and no fault.
+    pub(in crate::simulation) fn may_thin(&self) -> bool {
+        !self.fixed.operations && !self.has_transactions()
+    }
+
+    pub(in crate::simulation) fn has_own_final_wait(&self) -> bool {
+        self.fixed.final_read_after
+    }
+
+    fn has_transactions(&self) -> bool {
+        matches!(self.settings.kind, WorkloadKind::ListAppend | WorkloadKind::RwRegister)
+    }
+
     /// Whether the check may be a search, whose budget a long history or many operations in doubt could exceed.
     pub(super) fn has_costly_model(&self) -> bool {
         matches!(self.settings.model, ConsistencyModel::FifoQueue | ConsistencyModel::LinearizableSet)
@@ -249,9 +261,16 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     /// Returns the settings of one run.
     pub(super) fn settings_for(&self, phases: &RunPhases) -> ReadyWorkload {
         let stretch = |is_fixed| if is_fixed { 1 } else { time_stretch(phases.timeout) as u32 };
-        let final_read_after = self.settings.final_read_after * stretch(self.fixed.final_read_after);
+        // Such a model demands current reads anyway.
+        let reads_at_once = phases.ending.is_early
+            && !self.fixed.final_read_after
+            && matches!(self.settings.model, ConsistencyModel::Linearizable);
+        let final_read_after = match reads_at_once {
+            true => Duration::from_nanos(phases.timeout),
+            false => self.settings.final_read_after * stretch(self.fixed.final_read_after),
+        };
         self.settings
-            .operations(self.settings.operations * phases.operations_factor)
+            .operations(self.settings.operations * phases.operations_factor / phases.operations_divisor)
             .timeout(self.settings.timeout * stretch(self.fixed.timeout))
             .final_read_after(final_read_after + Duration::from_nanos(phases.control.final_wait))
     }

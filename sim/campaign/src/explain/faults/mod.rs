@@ -247,10 +247,8 @@ fn by_number(schedule: &Schedule, trace: &[u8]) -> BTreeMap<u32, (usize, Fault)>
     for (number, index) in (0..).zip(of_world.indices_by_number()) {
         planned.extend(index.map(|index| (number, (indices[index], of_world.faults[index].fault.clone()))));
     }
-    if schedule.has_triggers() {
-        for (number, timed) in fired_strikes(&mut events::read(trace)) {
-            planned.insert(number, (number as usize, timed.fault));
-        }
+    for (number, timed) in fired_strikes(&mut events::read(trace)) {
+        planned.entry(number).or_insert((number as usize, timed.fault));
     }
     planned
 }

@@ -44,6 +44,7 @@ pub(crate) fn of_setting(key: &PlanKey, value: u64) -> Option<String> {
         PlanKey::PacesRequests => "clients send at an even pace, and give up soon".to_owned(),
         PlanKey::PatientClients => "clients wait long for a response".to_owned(),
         PlanKey::ValueBits => "the written values come in no order".to_owned(),
+        PlanKey::RareBranches => "nodes may take rare branches".to_owned(),
         PlanKey::EndsIdle => "no client sends a request after the faults".to_owned(),
         PlanKey::EndsSteady => "one client keeps writing after the workload".to_owned(),
         PlanKey::OperationsKept => format!("the clients run up to {}", count(value, "operation")),

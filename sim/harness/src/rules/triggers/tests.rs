@@ -16,7 +16,7 @@ use seedfast_sim::{
     list_fired_strikes, run_plan,
 };
 
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 100;
 const HEARTBEAT: Kind = Kind(1);
 const RARE: Kind = Kind(2);
 const IDLE: TimerId = TimerId(1);
@@ -268,7 +268,7 @@ fn some_seeds_only_reorder_messages_if_the_scenario_allows_it() {
         _ => false,
     };
     let count = |cluster: ProcessCluster| (0..1_000).filter(|seed| only_reorders(&cluster, *seed)).count();
-    assert!((40..80).contains(&count(beacons())));
+    assert!((20..40).contains(&count(beacons())));
     assert_eq!(count(beacons().faults(&[FaultFamily::Partitions, FaultFamily::Crashes])), 0);
 
     let bounded = beacons()
