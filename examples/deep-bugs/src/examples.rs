@@ -3,6 +3,7 @@
 
 use crate::subjects::{BenchSubject, CORRECT, SeedRunner, family, on_seedfast, planted};
 use seedfast_sim::Scenario;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 #[cfg(feature = "craq")]
@@ -46,7 +47,7 @@ fn raft_rs() -> Vec<BenchSubject> {
         let protocol = unsteered(defect).safe_with_any_timing();
         let name = protocol.name();
         let runner = on_seedfast(protocol);
-        let counting: SeedRunner = Box::new(move |world, seed| {
+        let counting: SeedRunner = Arc::new(move |world, seed| {
             let mut result = runner(world, seed);
             result
                 .violation
@@ -78,7 +79,7 @@ fn craq() -> Vec<BenchSubject> {
     let bugs: Vec<_> = CRAQ_MUTANTS.iter().copied().zip(1..).collect();
     planted("craq", &bugs, |number| {
         let runners: Vec<_> = [2, 3, 3, 4].into_iter().flat_map(chains).map(on_seedfast).collect();
-        Box::new(move |world, seed| {
+        Arc::new(move |world, seed| {
             CRAQ_MUTANT.store(number, Ordering::Relaxed);
             runners[(seed % runners.len() as u64) as usize](world, seed)
         })
@@ -87,7 +88,7 @@ fn craq() -> Vec<BenchSubject> {
 
 /// The chain changes only while its managers work, so half of the seeds spare them.
 #[cfg(feature = "craq")]
-fn chains(members: u8) -> [impl Scenario; 2] {
+fn chains(members: u8) -> [impl Scenario + Send; 2] {
     use seedfast_protocol::prelude::FaultFamily;
 
     let chain = craq::simulation::recovering(members);

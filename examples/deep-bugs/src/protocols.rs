@@ -8,6 +8,7 @@ use crate::raft::{RaftBug, SmallRaft};
 use crate::registers;
 use crate::vr::{VrBug, VrReplica};
 use crate::zab::{SmallZab, ZabBug};
+use seedfast_protocol::ClusterAssumption;
 use seedfast_protocol::RaftSpecification;
 use seedfast_protocol::prelude::*;
 
@@ -50,7 +51,11 @@ fn unspecified_full_raft(options: Options) -> Protocol<FullRaft> {
         .smallest_message_limit(400)
         .tolerates(NodeLimit::Minority, LastingFault::ALL);
     let raft = if options.changes {
-        raft.changes_members().sizes([1, 3, 5]).operator(full_raft::operator())
+        // A leader has a table of eight peers.
+        raft.assumes(ClusterAssumption::ConsecutiveIds)
+            .changes_members()
+            .sizes([1, 3, 5])
+            .operator(full_raft::operator())
     } else {
         raft
     };

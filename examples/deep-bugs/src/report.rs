@@ -6,7 +6,7 @@ use crate::subjects::BenchSubject;
 /// After no find, the expected number of finds is below this with a confidence of 95 %.
 const POISSON_LIMIT: f64 = 3.0;
 
-/// The finds with which a bug that only the other side has found enters a mean. The upper limit could count it as a gain.
+/// The finds with which a miss enters a mean, on either side. An upper limit would favour the side that has missed.
 const FINDS_OF_A_MISS: f64 = 0.5;
 
 pub struct SubjectRow {
@@ -55,15 +55,9 @@ fn mean_ratio(pairs: &[(&FindCount, &FindCount)]) -> String {
     if found.is_empty() {
         return "-".to_owned();
     }
-    let own_rate = |count: &FindCount| count.rate().max(FINDS_OF_A_MISS / count.cpu_seconds);
-    let sum: f64 = found.iter().map(|(ours, theirs)| (own_rate(ours) / rate_or_limit(theirs)).ln()).sum();
-    let we_missed = found.iter().any(|(ours, _)| ours.finds == 0);
-    let they_missed = found.iter().any(|(_, theirs)| theirs.finds == 0);
-    let sign = match (we_missed, they_missed) {
-        (false, false) => "",
-        (false, true) => ">",
-        (true, _) => "~",
-    };
+    let rate = |count: &FindCount| count.rate().max(FINDS_OF_A_MISS / count.cpu_seconds);
+    let sum: f64 = found.iter().map(|(ours, theirs)| (rate(ours) / rate(theirs)).ln()).sum();
+    let sign = if found.iter().any(|(ours, theirs)| ours.finds.min(theirs.finds) == 0) { "~" } else { "" };
     format!("{sign}{:.2}", (sum / found.len() as f64).exp())
 }
 
@@ -78,13 +72,9 @@ pub fn print_means(rows: &[SubjectRow]) {
     for family in families {
         print_against_commit(family, &|subject| subject.family == family);
     }
-    for suite in ["assumptions", "ported", "examples"] {
-        print_against_commit(&format!("suite {suite}"), &|subject| subject.suite == suite);
-        print_against_commit(&format!("suite {suite}, set aside"), &|subject| {
-            subject.suite == suite && subject.is_set_aside
-        });
-    }
-    for baseline in ["naive", "turmoil"] {
+    print_against_commit("all", &|_| true);
+    print_against_commit("set aside", &|subject| subject.is_set_aside);
+    for baseline in ["naive", "turmoil", "moonpool"] {
         let pairs = bugs().filter(|row| row.subject.family == baseline).filter_map(|theirs| {
             let name = format!("ported-raft/{}", theirs.subject.variant);
             Some((&bugs().find(|row| row.subject.name() == name)?.here, &theirs.here))
@@ -117,13 +107,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_side_without_a_find_makes_the_mean_a_bound() {
+    fn a_miss_counts_alike_on_both_sides() {
         let [none, few, many] =
             [0, 3, 12].map(|finds| FindCount { finds, cpu_seconds: 2.0, ..FindCount::default() });
         assert_eq!(mean_ratio(&[(&many, &few), (&few, &few), (&none, &none)]), "2.00");
-        assert_eq!(mean_ratio(&[(&many, &none)]), ">4.00");
+        assert_eq!(mean_ratio(&[(&many, &none)]), "~24.00");
         assert_eq!(mean_ratio(&[(&none, &many)]), "~0.04");
-        assert_eq!(mean_ratio(&[(&many, &none), (&none, &many)]), "~0.41");
+        assert_eq!(mean_ratio(&[(&many, &none), (&none, &many)]), "~1.00");
         assert_eq!(mean_ratio(&[(&none, &none)]), "-");
     }
 }

@@ -20,7 +20,7 @@ pub const BASELINES: &str = "baselines";
 
 /// Creates one of three nodes, given the maximum number of entries in a message.
 pub type SubjectNodes = Arc<dyn Fn(usize) -> Box<dyn Process> + Send + Sync>;
-pub type SeedRunner = Box<dyn Fn(&mut World, u64) -> SeedResult>;
+pub type SeedRunner = Arc<dyn Fn(&mut World, u64) -> SeedResult + Send + Sync>;
 
 pub struct SeedResult {
     /// The violated invariant, followed by a colon and the details.
@@ -107,6 +107,8 @@ fn baselines() -> Vec<BenchSubject> {
     all.retain(|subject| subject.variant != "commit-stall");
     #[cfg(feature = "turmoil")]
     all.extend(planted("turmoil", &raft::BUGS, |bug| on_baseline(crate::on_turmoil::run, raft_nodes(bug))));
+    #[cfg(feature = "moonpool")]
+    all.extend(planted("moonpool", &raft::BUGS, |bug| on_baseline(crate::on_moonpool::run, raft_nodes(bug))));
     all
 }
 
@@ -151,8 +153,8 @@ pub fn family(family: &'static str, variants: Vec<(&'static str, SeedRunner)>) -
     variants.into_iter().map(subject).collect()
 }
 
-pub fn on_seedfast(scenario: impl Scenario + 'static) -> SeedRunner {
-    Box::new(move |world, seed| run_seed(&scenario, world, seed))
+pub fn on_seedfast(scenario: impl Scenario + Send + 'static) -> SeedRunner {
+    Arc::new(move |world, seed| run_seed(&scenario, world, seed))
 }
 
 /// Runs a seed as a campaign does.
@@ -167,7 +169,7 @@ fn run_seed(scenario: &dyn Scenario, world: &mut World, seed: u64) -> SeedResult
 
 /// Wraps a simulator that panics at a violation.
 fn on_baseline(run: fn(u64, SubjectNodes), factory: SubjectNodes) -> SeedRunner {
-    Box::new(move |_, seed| {
+    Arc::new(move |_, seed| {
         let panic = catch_unwind(AssertUnwindSafe(|| run(seed, factory.clone()))).err();
         SeedResult { violation: panic.map(|panic| format!("panic: {}", panic_message(&*panic))), events: 0 }
     })

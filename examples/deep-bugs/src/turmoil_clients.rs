@@ -1,4 +1,4 @@
-//! The clients and the judges of a register store, for the baseline on turmoil.
+//! The clients and the judges of a register store, for the baselines on turmoil and moonpool.
 
 use crate::clients::{BenchRequest, BenchResponse};
 use crate::subjects::SubjectNodes;
