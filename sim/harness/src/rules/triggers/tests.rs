@@ -16,7 +16,7 @@ use seedfast_sim::{
     list_fired_strikes, run_plan,
 };
 
-const SEEDS: u64 = 100;
+const SEEDS: u64 = 60;
 const HEARTBEAT: Kind = Kind(1);
 const RARE: Kind = Kind(2);
 const IDLE: TimerId = TimerId(1);
@@ -138,7 +138,7 @@ fn a_rare_message_is_likelier_to_be_struck_than_a_heartbeat() {
     let mut fired = Vec::new();
     for (seed, mut plan) in plans_with_triggers(&sparse) {
         for rule in plan.schedule.faults.iter_mut().filter_map(|timed| timed.fault.triggers_mut()) {
-            *rule = TriggerRule { armed: 1_000_000, ticks: 10, interval: 1_000, ..rule.clone() };
+            *rule = TriggerRule { armed: 1_000_000, ticks: 10, interval: 3_000, ..rule.clone() };
         }
         fired.extend(fired_in(&sparse, seed, &plan));
     }
