@@ -16,7 +16,7 @@ mod operator;
 pub(super) mod phases;
 pub(super) mod pilot;
 pub(super) mod restarts;
-mod restrictions;
+pub(super) mod restrictions;
 mod rollout;
 mod row;
 mod situations;
@@ -26,6 +26,7 @@ mod uptimes;
 use crate::simulation::statements::ProtocolPlanner;
 use course::SeedCourse;
 use phases::RunPhases;
+use restrictions::SeedRestrictions;
 use row::SituationDraw;
 use seedfast_boundary::PeerSet;
 use seedfast_harness::sampler::{Draws, environment};
@@ -145,7 +146,7 @@ fn with_faults(course: &SeedCourse<'_>, search: Option<&ProtocolSearch<'_>>, see
 
 fn edit(planner: &ProtocolPlanner<'_>, plan: &mut Plan, seed: u64) {
     let spec = &planner.simulation;
-    if spec.has_edits() {
+    if SeedRestrictions::of(planner).is_edited {
         let mut draw = Draws::new(spec.processes.name, seed).of("edits");
         plan.schedule.edit(|schedule| spec.edit(schedule, &mut draw));
     }

@@ -27,7 +27,7 @@ pub(super) enum SeedFreedom {
 }
 
 /// What the seeds of one protocol must not do.
-pub(super) struct SeedRestrictions {
+pub(in crate::simulation) struct SeedRestrictions {
     /// Each with its cause, in the words of a report. The first one counts.
     forbidden: Vec<(SeedFreedom, &'static str)>,
     /// The usual time of the faults.
@@ -36,10 +36,12 @@ pub(super) struct SeedRestrictions {
     pub(super) max_duration: Option<Nanos>,
     /// Whether the user has stated any limit that longer faults could exceed, as through a backoff.
     pub(super) has_limits: bool,
+    /// Whether a drawn schedule is changed, which may add any fault.
+    pub(in crate::simulation) is_edited: bool,
 }
 
 impl SeedRestrictions {
-    pub(super) fn of(planner: &ProtocolPlanner<'_>) -> Self {
+    pub(in crate::simulation) fn of(planner: &ProtocolPlanner<'_>) -> Self {
         use ClusterAssumption::{ConsecutiveIds, EqualDevices, ShortUptimes};
         use SeedFreedom::{
             EarlyEnd, LongFaults, LongUptimes, MovedHeal, OwnNetwork, Restarts, ShortFaults, SparseIds,
@@ -95,6 +97,7 @@ impl SeedRestrictions {
         SeedRestrictions {
             forbidden: forbidden.collect(),
             usual_duration,
+            is_edited: has_edit || spec.max_message_delay().is_some(),
             has_limits: spec.device_size.is_some()
                 || deadline.is_some()
                 || spec.costs.has_budget()

@@ -21,6 +21,7 @@ use crate::simulation::plan::devices::geometry_of;
 use crate::simulation::plan::full_stack::{WITH_PARKING, WITH_REAL_CLIENT};
 use crate::simulation::plan::messages::message_limit;
 use crate::simulation::plan::phases::{RunPhases, TIMEOUTS_PER_RECOVERY};
+use crate::simulation::plan::restrictions::SeedRestrictions;
 use crate::simulation::plan::untested::untested;
 use crate::simulation::plan::{existing_nodes, number};
 use crate::simulation::statements::ProtocolPlanner;
@@ -64,7 +65,7 @@ fn hosted_scene(
     let largest = spec.assumptions.sizes.iter().copied().max();
     let size = if largest.is_some() || all > founders { all } else { planner.definition.size() as u8 };
     // A family that has no effect on this plan may have one after an edit, or in a larger cluster.
-    let has_other_faults = spec.has_edits() || largest > Some(size);
+    let has_other_faults = SeedRestrictions::of(planner).is_edited || largest > Some(size);
     // It also checks that the plan has every setting.
     let mut observer = spec.processes.observer(size, &planner.setting_ranges(), has_other_faults, plan)?;
     observer.grace = phases.grace;

@@ -184,11 +184,6 @@ impl SimulationSpec {
         self.judge_names().next().is_some() || !self.processes.judges.is_empty()
     }
 
-    /// Whether a drawn schedule is changed, which may add any fault.
-    pub(in crate::simulation) fn has_edits(&self) -> bool {
-        !self.max_message_delays.is_empty() || !self.edits.is_empty()
-    }
-
     pub(in crate::simulation) fn max_message_delay(&self) -> Option<Nanos> {
         self.max_message_delays.iter().copied().min().map(nanos)
     }
