@@ -158,6 +158,30 @@ fn listed_switches_give_the_run_of_the_drawn_ones_in_another_job() {
 }
 
 #[test]
+fn a_thread_is_preempted_at_its_sites_only_while_another_could_run() {
+    fn main<const PARKS: bool>() {
+        std::thread::spawn(|| if PARKS { std::thread::park() } else { sleep(60_000) });
+        sleep(10);
+        let count = AtomicU32::new(0);
+        (0..1_000).for_each(|_| _ = count.fetch_add(1, SeqCst));
+    }
+    let late_switches = |main: fn()| {
+        let cluster = preempted(main);
+        let switches = (0..20).flat_map(|seed| {
+            let mut plan = cluster.plan(seed);
+            plan.workload.insert("preempt-percent".into(), 100);
+            let listed = cluster.executor().unwrap().list_drawn_faults(seed, &plan).unwrap();
+            listed.map(|plan| plan.schedule.faults).unwrap_or_default()
+        });
+        // Only the loop passes a point so often.
+        let is_late = |timed: &Timed| matches!(timed.fault.program(), Some(ProgramFault::Preemption { switch, .. }) if switch.trigger.pass > 50);
+        switches.filter(is_late).count()
+    };
+    assert!(late_switches(main::<false>) > 0);
+    assert_eq!(late_switches(main::<true>), 0);
+}
+
+#[test]
 fn shrinking_leaves_one_switch_with_its_thread_and_line() {
     let cluster = Box::leak(Box::new(preempted(admission::<false>)));
     let (seed, directory) =

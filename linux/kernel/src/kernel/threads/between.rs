@@ -90,9 +90,8 @@ impl Kernel {
 
     /// Decides whether a thread of a function is followed from an event.
     pub(super) fn follow(&mut self, thread: usize, event: WakeEvent) {
-        let process = &self.caller.process;
-        if process.space.has_own_runtime() || process.threads.is_alone() || !process.space.is_counting(thread)
-        {
+        let space = &self.caller.process.space;
+        if space.has_own_runtime() || !space.is_counting(thread) || !self.has_rival() {
             return;
         }
         let point = BETWEEN_CALLS + event as usize;
@@ -117,7 +116,6 @@ impl Kernel {
         }
         if let Some(switch) = switch {
             self.caller.process.threads.get(thread).holds.followed = Some((switch.trigger.pass, switch));
-            self.caller.process.space.function().stop_at_all_sites(thread, true);
         }
     }
 
@@ -128,8 +126,6 @@ impl Kernel {
             *left -= 1;
             return None;
         }
-        let due = followed.take();
-        self.caller.process.space.function().stop_at_all_sites(thread, false);
-        due.map(|(_, switch)| switch).inspect(|switch| self.charge_hold(switch.hold))
+        followed.take().map(|(_, switch)| switch).inspect(|switch| self.charge_hold(switch.hold))
     }
 }

@@ -2,6 +2,7 @@
 
 mod between;
 mod breakpoints;
+mod countdowns;
 mod futex;
 mod images;
 mod lifecycle;
@@ -70,6 +71,7 @@ impl Kernel {
         if follows && !std::mem::replace(&mut self.caller.process.threads.get(thread).holds.has_run, true) {
             self.follow(thread, WakeEvent::WasWoken);
         }
+        self.choose_countdowns(thread);
         loop {
             let call = self.resume_watched(thread, result);
             self.caller.call = CallState::default();
@@ -125,6 +127,9 @@ impl Kernel {
                 }
                 Some(value) => result = value,
                 None => return,
+            }
+            if has_points {
+                self.choose_countdowns(thread);
             }
         }
     }

@@ -6,6 +6,7 @@
 //! spinning is checked at fixed passes.
 
 use super::ThreadState;
+use super::countdowns::{CountdownSet, Countdowns};
 use crate::kernel::base::arguments::Dependent;
 use crate::kernel::calls::calls;
 use crate::kernel::{CallState, Kernel, SystemCall, pseudo};
@@ -14,12 +15,10 @@ use seedfast_sim::{BTreeMap, ProgramFault};
 use crate::kernel::settings::switches::{SwitchTrigger, ThreadSwitch};
 use crate::platform::{CodeOrigin, CodeSite, SiteKind};
 use seedfast_boundary::random::{Random, mix};
-use std::cell::Cell;
-use std::rc::Rc;
 use std::time::Duration;
 
 /// A site is checked for spinning after about this many passes. Locks and channels give up much sooner.
-const QUANTUM: u64 = 2_000;
+pub(super) const QUANTUM: u32 = 2_000;
 /// The intervals vary by this much, so that they do not keep step with a loop that passes a site several times.
 const QUANTUM_JITTER: u64 = 64;
 /// The longest gap between two switches at a point grows by a quarter with each pass. After the first passes it grows by
@@ -78,11 +77,15 @@ struct PointState {
     checked: (u64, i32),
 }
 
+impl PointState {
+    const FIRST: Self =
+        PointState { due: QUANTUM as u64, drawn: u64::MAX, check: QUANTUM as u64, checked: (0, 0) };
+}
+
 /// The points of a program that has had a second thread. Calls follow the sites.
 pub(super) struct PointTable {
     sites: &'static [CodeSite],
-    /// One for each point, and then a 1 for each site, for the threads that stop at all of them.
-    countdowns: Rc<[Cell<u32>]>,
+    pub(super) countdowns: Countdowns,
     states: Vec<PointState>,
     /// The passes by point and depth.
     passes: BTreeMap<(usize, usize), u64>,
@@ -148,6 +151,10 @@ impl PointTable {
     }
 }
 
+fn passes_to_check(key: u64) -> u64 {
+    u64::from(QUANTUM) + mix(key) % QUANTUM_JITTER
+}
+
 impl Kernel {
     pub(super) fn points(&mut self) -> &mut PointTable {
         self.caller.process.threads.points.as_mut().expect("only a program with points passes one")
@@ -163,7 +170,7 @@ impl Kernel {
         if self.caller.process.threads.points.is_none() {
             self.create_points();
         }
-        let countdowns = self.points().countdowns.clone();
+        let countdowns = self.points().countdowns.cells.clone();
         threads
             .into_iter()
             .for_each(|thread| self.caller.process.space.function().count_down(thread, &countdowns));
@@ -173,7 +180,11 @@ impl Kernel {
     pub(in crate::kernel) fn renew_points(&mut self) {
         let Some(PointTable { countdowns, .. }) = self.caller.process.threads.points.take() else { return };
         self.create_points();
-        countdowns.iter().zip(&*self.points().countdowns).for_each(|(kept, new)| kept.set(new.get()));
+        countdowns
+            .cells
+            .iter()
+            .zip(&*self.points().countdowns.cells)
+            .for_each(|(kept, new)| kept.set(new.get()));
         self.points().countdowns = countdowns;
     }
 
@@ -201,11 +212,8 @@ impl Kernel {
             && plan.listed.values().any(|switch| ![EXECUTABLE_BUILD, build].contains(&switch.build));
         self.caller.process.threads.points = Some(PointTable {
             sites,
-            countdowns: [vec![Cell::new(QUANTUM as u32); count], vec![Cell::new(1); sites.len()]]
-                .concat()
-                .into(),
-            states: [PointState { due: QUANTUM, drawn: u64::MAX, check: QUANTUM, checked: (0, 0) }]
-                .repeat(count),
+            countdowns: Countdowns::new(sites.len(), count),
+            states: vec![PointState::FIRST; count],
             passes: BTreeMap::new(),
             trigger: SwitchTrigger { node, start, ..SwitchTrigger::default() },
             percent: if is_stale { FALLBACK_PERCENT } else { plan.percent },
@@ -234,7 +242,7 @@ impl Kernel {
         };
         let state = &mut table.states[point];
         if state.check == passes {
-            state.check += QUANTUM + mix(passes) % QUANTUM_JITTER;
+            state.check += passes_to_check(passes);
         }
         state.due = state.drawn.min(state.check);
         let mut needs_depths = state.drawn != u64::MAX && plan.is_recorded;
@@ -253,7 +261,7 @@ impl Kernel {
         if needs_depths && passes < PASSES_BY_DEPTH {
             state.due = passes + 1;
         }
-        table.countdowns[point].set((state.due - passes) as u32);
+        table.countdowns.of(CountdownSet::Points, point).set((state.due - passes) as u32);
     }
 
     /// Handles a countdown that has expired, and returns the switch that is due at this pass.
@@ -301,28 +309,44 @@ impl Kernel {
                 let nanos = self.program.switches.held_until - self.caller.now() + HEAD_START;
                 self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos)
             }
-            (_, [site, stack_pointer, ..]) => {
-                let table = self.points();
-                let mut followed = None;
-                if table.countdowns[table.states.len() + site].replace(1) == 0 {
-                    table.countdowns[site].update(|left| left - 1);
-                    followed = self.pass_followed(thread);
-                    if self.points().countdowns[site].get() > 0 {
-                        return self.switch_at_site(thread, followed);
-                    }
+            (_, [site, stack_pointer, ..]) => self.expire_site(thread, site, stack_pointer),
+        }
+    }
+
+    fn expire_site(&mut self, thread: usize, site: usize, stack_pointer: usize) -> Option<i64> {
+        let mut followed = None;
+        let set = self.points().countdowns.expired(site);
+        match set {
+            CountdownSet::Points => {}
+            CountdownSet::Followed => {
+                self.points().countdowns.of(set, site).set(1);
+                followed = self.pass_followed(thread);
+                if !self.points().countdowns.pass(site) {
+                    return self.switch_at_site(thread, followed);
                 }
-                let progress = (self.caller.turn, self.caller.clock().budget);
-                let state = &mut self.points().states[site];
-                let is_check = state.due == state.check;
-                let made_no_call = is_check && std::mem::replace(&mut state.checked, progress) == progress;
-                let depth =
-                    self.caller.process.space.function().stack_of(thread).end.wrapping_sub(stack_pointer);
-                let switch = self.expire(site, depth);
-                if is_check && let Some(nanos) = self.busy_hold_at_site(thread, site, made_no_call) {
-                    return self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos);
-                }
-                self.switch_at_site(thread, switch.or(followed))
             }
+            CountdownSet::Unrivalled => {
+                let passes = passes_to_check(self.caller.turn);
+                self.points().countdowns.of(set, site).set(passes as u32);
+                return self.check_spinning(thread, site);
+            }
+        }
+        let PointState { due, check, .. } = self.points().states[site];
+        let depth = self.caller.process.space.function().stack_of(thread).end.wrapping_sub(stack_pointer);
+        let switch = self.expire(site, depth);
+        if due == check {
+            self.check_spinning(thread, site)?;
+        }
+        self.switch_at_site(thread, switch.or(followed))
+    }
+
+    /// Returns `None` if the thread is busy, and has been held for that.
+    fn check_spinning(&mut self, thread: usize, site: usize) -> Option<i64> {
+        let progress = (self.caller.turn, self.caller.clock().budget);
+        let made_no_call = std::mem::replace(&mut self.points().states[site].checked, progress) == progress;
+        match self.busy_hold_at_site(thread, site, made_no_call) {
+            Some(nanos) => self.hold_thread(thread, SystemCall::new(pseudo::HELD, &[0]), nanos),
+            None => Some(0),
         }
     }
 
@@ -343,8 +367,7 @@ impl Kernel {
         }
         let table = self.points();
         let point = table.sites.len() + number as usize;
-        table.countdowns[point].update(|left| left - 1);
-        if table.countdowns[point].get() == 0 {
+        if table.countdowns.pass(point) {
             match self.expire(point, 0) {
                 Some(switch) if !switch.is_after => {
                     self.record_switch(thread, switch);

@@ -229,6 +229,12 @@ impl ThreadTable {
         self.running <= 1
     }
 
+    /// Whether all threads but one wait for futexes, at least until this time.
+    #[inline]
+    pub(super) fn are_others_parked(&self, until: u64) -> bool {
+        self.running == self.futexes.len() + 1 && self.earliest.is_none_or(|deadline| deadline > until)
+    }
+
     pub(super) fn records_mut(&mut self) -> impl Iterator<Item = &mut ThreadRecord> {
         self.slots.iter_mut().flatten()
     }

@@ -197,13 +197,14 @@ impl FunctionSpace {
         }
     }
 
-    /// Makes a thread that counts its passes use the last countdowns, which the kernel keeps at 1, or the first again.
-    pub(crate) fn stop_at_all_sites(&mut self, thread: usize, stops: bool) {
-        self.memory.enter();
+    /// Makes a thread that counts its passes use the countdowns from the index `first` on.
+    #[inline]
+    pub(crate) fn use_countdowns(&mut self, thread: usize, first: usize) {
+        self.enter();
         let countdowns = self.countdowns.as_ref().expect("the thread counts its passes");
-        let first = if stops { countdowns.len() - self.sites().len() } else { 0 };
+        let chosen = countdowns[first..][..self.sites().len()].as_ptr();
         // SAFETY: as in `count_down`.
-        unsafe { *self.countdowns_of(thread) = countdowns[first..].as_ptr() }
+        unsafe { *self.countdowns_of(thread) = chosen }
     }
 
     /// Locates a mapping, a static, or memory that a function shares with the simulator: constants, what its closure has
