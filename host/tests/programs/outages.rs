@@ -41,6 +41,15 @@ fn settings_that_leave_out_a_family_leave_out_its_relatives() {
 }
 
 #[test]
+fn triggered_crashes_replace_every_other_outage_of_functions() {
+    let cluster = || Cluster::new().programs("db", 3, || ()).clients("user", 1, || ());
+    let triggered =
+        |cluster: Cluster| Vec::from_iter((0..28).filter(|seed| cluster.plan(*seed).schedule.has_triggers()));
+    assert_eq!(triggered(cluster()), [8, 11, 13, 22, 25, 27]);
+    assert_eq!(triggered(cluster().without(FaultFamily::Crashes).without(FaultFamily::PowerLosses)), []);
+}
+
+#[test]
 fn other_seeds_keep_their_plans() {
     let without = tested().resets(false).slow_threads(false).longest_outage(Duration::ZERO);
     for seed in 0..40 {

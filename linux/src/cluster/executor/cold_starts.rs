@@ -13,7 +13,6 @@
 use crate::cluster::Cluster;
 use crate::job::messages::{JobQuery, JobRequest, JobResponse, RunControl};
 use crate::kernel::settings::StartMode;
-use crate::platform::ProgramMain;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_campaign::extra_run;
 use seedfast_sim::trace::{NoTrace, TraceSink};
@@ -71,7 +70,7 @@ impl Cluster {
         request: &JobRequest,
         sink: &mut dyn TraceSink,
     ) -> Result<JobResponse, String> {
-        if !self.programs.iter().any(|program| matches!(program.main, ProgramMain::Executable(_))) {
+        if !self.has_executables() {
             return self.run_in_job(request, sink);
         }
         let mut trace = HeldTrace { sink, pieces: Vec::new(), length: 0 };

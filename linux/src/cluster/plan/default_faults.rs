@@ -103,7 +103,7 @@ impl Cluster {
         seed: u64,
         draws: &Draws,
     ) {
-        if self.outer.is_some() || self.faults.duration.is_zero() {
+        if !self.draws_own_faults() {
             return;
         }
         // The faults of a suite are fitted into one test, which ends sooner than a failover.

@@ -5,7 +5,6 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::plan::crashes::loss_of;
-use crate::platform::ProgramMain;
 use seedfast_harness::rules::FaultShape::{
     self, Isolation, Kill, KillInWrite, Minority, Pause, PowerLoss, PowerLossInWrite,
 };
@@ -126,9 +125,7 @@ fn thin(
 impl Cluster {
     /// Whether seeds differ in density. A seed of functions takes milliseconds, however many faults it has.
     pub(super) fn varies_density(&self) -> bool {
-        self.outer.is_none()
-            && !self.faults.duration.is_zero()
-            && self.programs.iter().any(|program| matches!(program.main, ProgramMain::Executable(_)))
+        self.draws_own_faults() && self.has_executables()
     }
 
     /// Replaces the default faults of a light seed, and returns whether it is one.

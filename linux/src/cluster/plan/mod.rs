@@ -57,6 +57,15 @@ impl Cluster {
             || !self.tests().openings.is_empty()
     }
 
+    /// Whether seeds have faults, and no other scenario draws them.
+    fn draws_own_faults(&self) -> bool {
+        self.outer.is_none() && !self.faults.duration.is_zero()
+    }
+
+    pub(crate) fn has_executables(&self) -> bool {
+        self.programs.iter().any(|program| matches!(program.main, ProgramMain::Executable(_)))
+    }
+
     /// Returns the time that servers and clients have after the heal.
     fn recovery_time(&self) -> Nanos {
         let usual = Duration::from_secs(if self.has_clients() { 60 } else { 10 });

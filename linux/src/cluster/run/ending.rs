@@ -12,7 +12,10 @@ use std::cell::Cell;
 
 /// The line that ends an epilogue early. The world asks a scene whether it is done only after an observation.
 pub(crate) const END_OF_EPILOGUE: &[u8] = b"[seedfast] the run ends, because the clients are done";
-const EPILOGUE_PERCENT: u64 = 33;
+/// The share of the seeds with an epilogue. One of functions takes as long as the rest of its seed, and their campaigns
+/// have many more seeds.
+const EXECUTABLE_PERCENT: u64 = 33;
+const FUNCTION_PERCENT: u64 = 10;
 /// The turns of all nodes after which an epilogue ends. They last for a minute if the servers' timers fire at 30 Hz.
 const EPILOGUE_TURNS: u32 = 2_000;
 
@@ -30,8 +33,8 @@ impl Cluster {
             || !self.suites.is_empty()
             || self.outer.is_some();
         let is_possible = has_servers && self.has_clients() && has_faults && !relies_on_end;
-        (is_possible && draws.of("outlast-clients").percent(EPILOGUE_PERCENT))
-            .then_some((PlanKey::OutlastClients, 1))
+        let percent = if self.has_executables() { EXECUTABLE_PERCENT } else { FUNCTION_PERCENT };
+        (is_possible && draws.of("outlast-clients").percent(percent)).then_some((PlanKey::OutlastClients, 1))
     }
 }
 

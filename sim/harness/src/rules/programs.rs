@@ -12,7 +12,8 @@
 //! | triggered cuts | 2 | 0 |
 //! | the usual rounds | 3 | 7 |
 //!
-//! The share of a kind that a cluster does not allow goes to another. A suite gets no light seeds.
+//! The share of a kind that a cluster does not allow goes to another. A suite gets no light seeds. A cluster of functions
+//! has rounds, up to two rolling outages, one long outage, and three seeds with triggered crashes.
 //!
 //! The budget for crashes and disk errors is 10,000 to 80,000 system calls for each ten seconds of faults, up to four
 //! times that.
