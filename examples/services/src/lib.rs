@@ -1,8 +1,10 @@
-//! Five ordinary services. None of them depends on Seedfast, and `tests/` runs each `main` as it is.
+//! Ordinary services. None of them depends on Seedfast, and tests run each `main` as it is.
 //!
-//! Each has a bug. Where it is planted, the variable `FIXED` selects the correct behaviour.
+//! Each has a bug. Where it is planted, the variable `FIXED` selects the correct behaviour. The manual has the test and
+//! the fix of the ledger.
 
 pub mod leases;
+pub mod ledger;
 pub mod orders;
 pub mod raft;
 pub mod shop;

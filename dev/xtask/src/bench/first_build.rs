@@ -1,7 +1,7 @@
 //! Measures how long a new user waits, from empty build directories, with this tree and with another commit.
 //!
 //! - `first-build.service.default...`: the first build of the manual's service test; `first-build.service.manual...`: the
-//!   same with the profile that each tree's manual recommends; `..._edit...`: the build after an edit of the service
+//!   same with the profile that the manual recommends; `..._edit...`: the build after an edit of the service
 //! - `first-build.run...`: the README's first command, until its verdict
 //! - `first-build.tests...`: its second command, until it ends
 //!
@@ -10,7 +10,7 @@
 
 use super::figures::Figures;
 use crate::newcomer::commands::{MAIN_JOB, TESTS};
-use crate::newcomer::service::{PAGE, ServiceRecipe};
+use crate::newcomer::service::{LIBRARY, PAGE, ServiceRecipe};
 use crate::newcomer::{ExpectedVerdict, empty_directory, markdown, typed};
 use crate::shell::children_cpu_s;
 use crate::{TaskResult, cannot, shell};
@@ -29,18 +29,16 @@ pub(super) fn service(runs: u64, against: &str, figures: &mut Figures) -> TaskRe
         let (first, edit) = (format!("{SERVICE}.{profile}"), format!("{SERVICE}.{profile}_edit"));
         in_turns(runs, against, |tree| {
             let place = empty_directory("first-build-service")?;
-            let recipe = ServiceRecipe::read()?;
-            let recipe = recipe.with_checkout_of(&shell::read(&tree.checkout.join(PAGE))?);
-            let service = recipe.create(place.path(), tree.checkout, &tree.target)?;
+            let service = ServiceRecipe::read()?.create(place.path(), tree.checkout, &tree.target)?;
             if is_recommended {
                 let manifest = service.directory.join("Cargo.toml");
-                shell::write(&manifest, shell::read(&manifest)? + "\n" + &recommended(tree.checkout)?)?;
+                shell::write(&manifest, shell::read(&manifest)? + "\n" + &recommended()?)?;
             }
             shell::text(&mut service.command("cargo fetch"))?;
             let build =
                 || shell::text(&mut tree.command("cargo test --no-run", &service.directory)).map(drop);
             tree.time(&first, figures, build)?;
-            let source = service.directory.join("src/main.rs");
+            let source = service.directory.join(LIBRARY);
             shell::write(&source, edited(&shell::read(&source)?)?)?;
             tree.time(&edit, figures, build)
         })?;
@@ -149,12 +147,12 @@ fn compare(name: &str, figures: &mut Figures) {
     }
 }
 
-/// Returns the lines that the manual of a tree recommends for `Cargo.toml`.
-fn recommended(checkout: &Path) -> TaskResult<String> {
-    let page = shell::read(&checkout.join(PAGE))?;
+/// Returns the lines that the manual recommends for `Cargo.toml`.
+fn recommended() -> TaskResult<String> {
+    let page = shell::read(&shell::root().join(PAGE))?;
     match markdown::blocks(&page, "toml").into_iter().find(|block| block.contains("[profile.")) {
         Some(profile) => Ok(profile),
-        None => cannot(format!("{PAGE} of {} recommends no profile", checkout.display())),
+        None => cannot(format!("{PAGE} recommends no profile")),
     }
 }
 
@@ -178,7 +176,7 @@ mod tests {
 
     #[test]
     fn the_manual_recommends_a_profile() {
-        assert!(recommended(shell::root()).unwrap().parse::<toml::Table>().unwrap().contains_key("profile"));
+        assert!(recommended().unwrap().parse::<toml::Table>().unwrap().contains_key("profile"));
     }
 
     #[cfg(target_os = "linux")]

@@ -22,7 +22,7 @@ pub(crate) struct ReadmeArgs {
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum ReadmePart {
-    /// The example of examples/services/README.md, as a crate beside the checkout
+    /// The example of docs/simulating/services.md, as a crate beside the checkout
     Service,
     /// The commands that run the simulator
     Campaigns,

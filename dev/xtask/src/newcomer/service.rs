@@ -1,13 +1,16 @@
 //! The manual's example in Rust: a crate with a service and its test, beside a checkout.
 
-use super::{ExpectedVerdict, commands, labelled, markdown, typed};
+use super::tutorial::changed;
+use super::{ExpectedVerdict, labelled, markdown, typed};
 use crate::{TaskError, TaskResult, failed, shell};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-pub(crate) const PAGE: &str = "examples/services/README.md";
+pub(crate) const PAGE: &str = "docs/simulating/services.md";
 /// The name that the manual gives to the crate.
-const NAME: &str = "shop";
+const NAME: &str = "ledger";
+/// The file of the crate that has the service.
+pub(crate) const LIBRARY: &str = "src/lib.rs";
 /// The name that the manual's dependency line expects of the checkout.
 const CHECKOUT: &str = "seedfast";
 /// Crates that the test of a service must not have to compile.
@@ -30,14 +33,19 @@ fn explores() {
 }
 "#;
 
+/// The manual's test where `seedfast` also names another crate, as it does in the crate of a protocol.
+const BESIDE_A_PROTOCOL: &str = "extern crate tokio as seedfast;\nmod simulation;\n";
+
 /// What the manual says about the crate.
 pub(crate) struct ServiceRecipe {
-    /// The `cargo add` lines.
-    dependencies: Vec<String>,
-    /// The text of `src/main.rs`.
-    source: String,
+    /// The commands that give it its service and its dependencies.
+    commands: String,
+    /// The text of `tests/simulation.rs`.
+    test: String,
     /// The excerpt of the failure that `cargo test` prints.
     failure: String,
+    /// The change of the service after which the test passes.
+    fix: String,
 }
 
 impl ServiceRecipe {
@@ -49,37 +57,33 @@ impl ServiceRecipe {
             None => failed(format!("{PAGE} has no block of `{language}`")),
         };
         Ok(ServiceRecipe {
-            dependencies: dependencies(&page),
-            source: first("rust")?,
+            commands: first("")?,
+            test: first("rust")?,
             failure: first("text")?,
+            fix: first("diff")?,
         })
-    }
-
-    /// Returns the same service with the line by which the page of another commit depends on its checkout, if it has one.
-    pub(crate) fn with_checkout_of(mut self, page: &str) -> Self {
-        let is_checkout = |line: &String| line.contains("--path");
-        if let Some(other) = dependencies(page).into_iter().find(is_checkout) {
-            self.dependencies.retain(|line| !is_checkout(line));
-            self.dependencies.push(other);
-        }
-        self
     }
 
     /// Creates the crate in the empty directory `place`, beside a link to `checkout`. It is built in `target`.
     pub(crate) fn create(&self, place: &Path, checkout: &Path, target: &Path) -> TaskResult<ServiceCrate> {
         shell::text(shell::command("ln").arg("-s").arg(checkout).arg(place.join(CHECKOUT)))?;
-        shell::run(typed(&format!("cargo new {NAME}"), place).env("CARGO_TERM_QUIET", "true"))?;
+        shell::run(typed(&format!("cargo new --lib {NAME}"), place).env("CARGO_TERM_QUIET", "true"))?;
         let service = ServiceCrate { directory: place.join(NAME), target: target.into() };
-        for line in &self.dependencies {
+        for line in self.commands.lines() {
             eprintln!("$ {line}");
-            shell::text(&mut service.command(line))?;
+            // The checkout of an earlier commit may lack the example.
+            let line = line.replace(
+                &format!("../{CHECKOUT}/examples"),
+                &shell::root().join("examples").to_string_lossy(),
+            );
+            shell::text(&mut service.command(&line))?;
         }
-        shell::write(&service.directory.join("src/main.rs"), &self.source)?;
+        shell::write(&service.directory.join("tests/simulation.rs"), &self.test)?;
         Ok(service)
     }
 
-    /// Checks that the build is lean, that the test fails as the manual shows, and that the printed command repeats
-    /// that failure.
+    /// Checks that the build is lean, that the test fails as the manual shows, that the printed command repeats
+    /// that failure, and that the fix removes it.
     pub(super) fn check(&self, service: &ServiceCrate) -> TaskResult {
         let tree = shell::text(&mut service.command("cargo tree --prefix none"))?;
         let mut names = tree.lines().filter_map(|line| line.split(' ').next());
@@ -98,12 +102,11 @@ impl ServiceRecipe {
             return failed(format!("`{}` does not repeat\n{first}\nbut prints\n{again}", printed.replay));
         }
         println!("the failure of `{}` is repeated", printed.judge);
+        let library = service.directory.join(LIBRARY);
+        shell::write(&library, changed(&shell::read(&library)?, &self.fix)?)?;
+        ExpectedVerdict::HELD.of(&mut service.command("cargo test -- --nocapture"))?;
         service.check_other_platforms()
     }
-}
-
-fn dependencies(page: &str) -> Vec<String> {
-    commands::lines(page).into_iter().filter(|line| line.starts_with("cargo add ")).collect()
 }
 
 /// The crate on disk.
@@ -116,10 +119,11 @@ impl ServiceCrate {
     /// Checks that the crate compiles without the model, and that each of its tests reports that it is skipped.
     fn check_other_platforms(&self) -> TaskResult {
         shell::write(&self.directory.join("tests/others.rs"), OTHER_TESTS)?;
+        shell::write(&self.directory.join("tests/beside.rs"), BESIDE_A_PROTOCOL)?;
         let printed = ExpectedVerdict::SKIPPED.of(&mut self.command("SEEDFAST_WITHOUT_MODEL=1 cargo test"))?;
         match printed.matches(ExpectedVerdict::SKIPPED.word).count() {
-            3 => Ok(()),
-            _ => failed(format!("all three tests should report that they are skipped:\n{printed}")),
+            4 => Ok(()),
+            _ => failed(format!("all four tests should report that they are skipped:\n{printed}")),
         }
     }
 
@@ -191,14 +195,10 @@ mod tests {
     }
 
     #[test]
-    fn another_page_contributes_only_its_line_for_the_checkout() {
+    fn the_manual_shows_a_failure_and_a_fix_of_the_ledger() {
         let recipe = ServiceRecipe::read().unwrap();
         FailureSummary::of(&recipe.failure).unwrap();
-        let mut expected = recipe.dependencies.clone();
-        *expected.iter_mut().find(|line| line.contains("--path")).unwrap() = "cargo add --path old".into();
-        let mut found = recipe.with_checkout_of("`cargo add other`, `cargo add --path old`").dependencies;
-        expected.sort();
-        found.sort();
-        assert_eq!(found, expected);
+        let ledger = shell::read(&shell::root().join("examples/services/src/ledger.rs")).unwrap();
+        assert_ne!(changed(&ledger, &recipe.fix).unwrap(), ledger);
     }
 }
