@@ -215,7 +215,8 @@ impl ArmedRule {
     ) -> Option<TriggerAction> {
         let silence = self.record(n, event, now);
         let renewed = if self.rule.is_renewed { (now - self.start) / RENEWAL } else { 0 };
-        if now < self.pending_until || self.strikes >= MAX_STRIKES + renewed as usize {
+        let is_pending = now < self.pending_until + Nanos::from(self.rule.is_spaced);
+        if is_pending || self.strikes >= MAX_STRIKES + renewed as usize {
             return None;
         }
         if let Some(follow_up) = self.rule.follow_up

@@ -157,6 +157,7 @@ fn version_of(strike: &PlannedStrike) -> Option<u64> {
             if rule.limits.is_empty()
                 && rule.timeout.is_none()
                 && !rule.is_renewed
+                && !rule.is_spaced
                 && !rule.prefers_short_timers =>
         {
             3

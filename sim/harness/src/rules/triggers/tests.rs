@@ -153,7 +153,8 @@ fn the_list_of_fired_strikes_gives_the_same_run() {
     let cluster = beacons();
     let is_of_processes =
         |event: &Event<'_>| !matches!(event.what, EventKind::Fault { .. } | EventKind::FaultEnded { .. });
-    for (seed, mut plan) in plans_with_triggers(&cluster) {
+    // In seed 63, an event comes in the instant of a strike.
+    for (seed, mut plan) in plans_with_triggers(&cluster).into_iter().chain([(63, cluster.plan(63))]) {
         let drawn = trace_of(&cluster, seed, &plan);
         list_fired_strikes(&mut plan.schedule, &mut events(&drawn));
         assert!(!plan.schedule.has_triggers());
