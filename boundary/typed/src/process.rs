@@ -37,6 +37,7 @@ const MAX_KIND: u8 = 254;
 /// What the host of a node has chosen for its turns.
 struct HostChoices<'a> {
     has_inner_kinds: bool,
+    has_ordered_links: bool,
     branches: Option<&'a BranchOracle>,
 }
 
@@ -378,6 +379,7 @@ impl<P: TypedProcess> Typed<P> {
                 timer_ids,
                 host: HostChoices {
                     has_inner_kinds: messaging.has_inner_kinds,
+                    has_ordered_links: messaging.is_ordered,
                     branches: self.branches.as_ref(),
                 },
                 deferred_group: links.as_ref().map_or(GroupId(0), |links| links.deferred_group()),

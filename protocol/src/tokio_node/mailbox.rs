@@ -29,8 +29,12 @@ impl<T> TaskMailbox<T> {
         lock(&self.receivers).drain(..).for_each(Waker::wake);
     }
 
+    pub(super) fn pop(&self) -> Option<T> {
+        lock(&self.items).pop_front()
+    }
+
     pub(super) fn poll_pop(&self, cx: &Context<'_>) -> Poll<T> {
-        if let Some(item) = lock(&self.items).pop_front() {
+        if let Some(item) = self.pop() {
             return Poll::Ready(item);
         }
         let mut receivers = lock(&self.receivers);

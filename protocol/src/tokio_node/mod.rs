@@ -6,22 +6,29 @@
 //! - `executor`: the runtime and its clock
 //! - `refusals`: the parts of Tokio that a node cannot use
 //! - `log`: a `TypedLog` for tasks
+//! - `net`: streams between nodes
+//! - `current`: how tasks reach those two
 
+mod current;
 pub(crate) mod executor;
 mod handle;
 mod log;
 mod mailbox;
+pub mod net;
 pub(crate) mod refusals;
 
 pub use handle::{PeerEvent, TokioHandle, TokioReply};
-pub use log::TokioLog;
+pub use log::{DurableWrite, TokioLog};
 
+use current::NodeResources;
 use executor::TokioExecutor;
 use log::TaskLogDriver;
+use net::{NodeStreams, StreamMessage, StreamSettings};
 use seedfast_boundary::{Duration, Input, Instant, NodeId, Start, TimerId};
 use seedfast_typed::{Context, Disposition, MetricSet, ReplyTo, TypedProcess, TypedService};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::cell::RefCell;
 use std::error::Error;
 use std::fmt::{self, Debug};
 use std::rc::Rc;
@@ -77,7 +84,7 @@ const MAX_UNREAD_MESSAGES: usize = 65_536;
 /// }
 /// ```
 pub trait TokioProcess: Sized + 'static {
-    /// The messages between nodes: `Vec<u8>` if a library encodes its own.
+    /// The messages between nodes: `Vec<u8>` if a library encodes its own, and [`net::StreamSegment`] for streams.
     type Message: Serialize + DeserializeOwned + Debug + Send;
     /// What clients send; `()` without clients.
     type Request: Serialize + DeserializeOwned + Debug + Send;
@@ -103,6 +110,11 @@ pub trait TokioProcess: Sized + 'static {
 
     /// See [`TypedProcess::describe_state`].
     fn describe_state(&self) -> Option<String> {
+        None
+    }
+
+    /// See [`TypedProcess::state_digest`].
+    fn state_digest(&self) -> Option<u64> {
         None
     }
 
@@ -140,15 +152,19 @@ pub struct TokioNode<P: TokioProcess> {
     /// The executor has another reference and is dropped later, so the state's destructor finds a runtime.
     state: Rc<P>,
     tick: Duration,
+    /// The start moves them into `running`.
+    streams: Option<StreamSettings<P::Message>>,
     /// Present from the start on.
     running: Option<RunningTasks<P>>,
 }
 
 struct RunningTasks<P: TokioProcess> {
+    /// It is dropped before the tasks, so that their destructors find it gone.
+    log: Option<Rc<RefCell<dyn TaskLogDriver>>>,
     executor: TokioExecutor,
     handle: TokioHandle<P>,
     start: Start,
-    log: Option<Box<dyn TaskLogDriver>>,
+    streams: Option<NodeStreams<P::Message>>,
     has_ordered_links: bool,
 }
 
@@ -162,7 +178,7 @@ impl<P: TokioProcess> TokioNode<P> {
                  set it in .cargo/config.toml (docs/protocols/tokio.md)",
             );
         }
-        TokioNode { state: Rc::new(state), tick: DEFAULT_TICK, running: None }
+        TokioNode { state: Rc::new(state), tick: DEFAULT_TICK, streams: None, running: None }
     }
 
     /// Sets the interval at which an idle node takes a turn, 10 ms by default. Tokio does not report its next deadline,
@@ -175,6 +191,17 @@ impl<P: TokioProcess> TokioNode<P> {
     pub fn tick(mut self, tick: impl Into<Duration>) -> Self {
         self.tick = tick.into();
         assert!(self.tick >= MIN_TICK, "the tick of a `TokioNode` is {}: give it at least 1 ms", self.tick);
+        self
+    }
+
+    /// Gives the node the listeners and streams of [`net`], which need [ordered links](crate::Protocol::ordered_links).
+    /// `hosts` names the nodes in the order of their ids. It may be empty, because node 2 is also `n2`.
+    #[must_use]
+    pub fn streams(mut self, hosts: &[&str]) -> Self
+    where
+        P::Message: StreamMessage,
+    {
+        self.streams = Some(StreamSettings::new(hosts));
         self
     }
 
@@ -191,13 +218,28 @@ impl<P: TokioProcess> TokioNode<P> {
 impl<P: TokioProcess> RunningTasks<P> {
     fn run(&mut self, cx: &mut Context<'_, TokioNode<P>>) {
         self.handle.begin_turn(cx.now, cx.nodes);
+        let network = self.streams.as_ref().map(NodeStreams::network);
+        let resources = NodeResources { network, log: self.log.clone() }.enter();
         self.executor.run(cx.now.monotonic);
+        drop(resources);
         for effect in self.handle.take_effects() {
             effect(self, cx);
+        }
+        self.transmit_segments(cx);
+    }
+
+    fn transmit_segments(&self, cx: &mut Context<'_, TokioNode<P>>) {
+        if let Some(streams) = &self.streams {
+            streams.transmit(cx);
         }
     }
 
     fn deliver(&mut self, event: PeerEvent<P::Message>, cx: &mut Context<'_, TokioNode<P>>) {
+        let event = match &self.streams {
+            Some(streams) => streams.receive(event),
+            None => Some(event),
+        };
+        let Some(event) = event else { return self.run(cx) };
         let events = self.handle.events();
         if events.len() < MAX_UNREAD_MESSAGES {
             events.push(event);
@@ -228,7 +270,9 @@ impl<P: TokioProcess> TypedProcess for TokioNode<P> {
         };
         let executor = TokioExecutor::new(main, self.state.clone(), cx.now.monotonic, cx.random.next());
         let start = start.clone();
-        self.running = Some(RunningTasks { executor, handle, start, log: None, has_ordered_links: false });
+        let streams = self.streams.take().map(|settings| NodeStreams::start(settings, cx));
+        self.running =
+            Some(RunningTasks { log: None, executor, handle, start, streams, has_ordered_links: false });
         self.timer(TICK_TIMER, cx);
     }
 
@@ -252,7 +296,10 @@ impl<P: TokioProcess> TypedProcess for TokioNode<P> {
 
     fn input(&mut self, input: Input, cx: &mut Context<'_, Self>) {
         let running = self.running();
-        if running.log.as_mut().is_some_and(|log| log.input(&input, cx.out)) {
+        if let Input::Writable { .. } = input {
+            running.transmit_segments(cx);
+        }
+        if running.log.as_ref().is_some_and(|log| log.borrow_mut().input(&input, cx.out)) {
             running.run(cx);
         }
     }
@@ -267,6 +314,10 @@ impl<P: TokioProcess> TypedProcess for TokioNode<P> {
 
     fn describe_state(&self) -> Option<String> {
         self.state.describe_state()
+    }
+
+    fn state_digest(&self) -> Option<u64> {
+        self.state.state_digest()
     }
 
     fn report_metrics(&self, metrics: &mut MetricSet) {

@@ -43,9 +43,7 @@ impl TokioProcess for TokioAdder {
             node.send(node.id(), began.elapsed().as_nanos() as u64);
             node.send(NodeId(1), node.recv().await.1);
             sum += amount;
-            if log.needs_checkpoint() || log.append(amount).await.is_err() {
-                log.checkpoint(sum).await?;
-            }
+            log.write(amount, || sum).await?;
             reply.send(sum);
         }
     }

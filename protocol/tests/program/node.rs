@@ -10,6 +10,8 @@ mod application;
 mod beacon;
 mod chain;
 mod club;
+#[cfg(feature = "tokio-node")]
+mod echo;
 mod gambler;
 mod lazy_map;
 mod ledger;
@@ -37,6 +39,8 @@ fn main() -> ExitCode {
         "adder" => adder::adder().main(),
         #[cfg(feature = "tokio-node")]
         "tolerant-adder" => adder::adder().allow_caught_panics().main(),
+        #[cfg(feature = "tokio-node")]
+        "echo" => echo::echo().main(),
         "application" => application::run(),
         "beacon" => beacon::beacon().main(),
         "subscribed" => {

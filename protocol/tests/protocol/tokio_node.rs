@@ -2,8 +2,10 @@
 
 #[path = "../program/adder.rs"]
 mod adder;
+#[path = "../program/echo.rs"]
+mod echo;
 
-use crate::processes::Site;
+use crate::processes::{Site, wait_for};
 use adder::{TokioAdder, adder};
 use seedfast_node::launcher::PATIENCE;
 use seedfast_protocol::prelude::*;
@@ -26,6 +28,40 @@ fn a_real_tokio_node_keeps_its_log_and_its_recordings_replay() {
     }
     let replay = site.start_build("adder", "replay recordings --verbose").ends(0, "SAME");
     assert_eq!(replay.matches("SAME").count(), 2, "{replay}");
+}
+
+#[test]
+fn real_nodes_have_streams_that_end_with_a_restart_and_their_recordings_replay() {
+    use echo::EchoCommand::{Connect, Exchange};
+    let site = Site::new();
+    for (id, absent) in [(0, "1,2"), (1, "0,2")] {
+        let format = format!("format --id {id} --cluster CLUSTER --size 1MiB --absent {absent}");
+        site.start_build("echo", &format).ends(0, "of cluster");
+    }
+    let mut caller = site.serve_build("echo", 0, "--record recordings");
+    let server = site.serve_build("echo", 1, "");
+    let call = |command| {
+        let client = Client::<TokioNode<echo::EchoNode>>::new("tally", &format!("0=127.0.0.1:{}", site.port));
+        client.unwrap().with_timeout(PATIENCE).call(&command).unwrap()
+    };
+    let connect = || wait_for("a connection", || call(Connect("second:7".into())).ok());
+
+    call(Connect("localhost:7".into())).unwrap();
+    call(Exchange(1000)).unwrap();
+    connect();
+    // This is several windows.
+    call(Exchange(1 << 20)).unwrap();
+    assert!(call(Connect("second:8".into())).unwrap_err().contains("connection refused"));
+
+    drop(server);
+    let _server = site.serve_build("echo", 1, "");
+    call(Exchange(1)).unwrap_err();
+    connect();
+    call(Exchange(1000)).unwrap();
+
+    drop(caller.process.stdin.take());
+    caller.ends(0, "");
+    site.start_build("echo", "replay recordings").ends(0, "SAME");
 }
 
 const TASK_PANIC: &str = "as requested (at protocol/tests/";

@@ -39,7 +39,11 @@ mod stored;
 mod storms;
 mod timelines;
 #[cfg(feature = "tokio-node")]
+mod tokio_log;
+#[cfg(feature = "tokio-node")]
 mod tokio_node;
+#[cfg(feature = "tokio-node")]
+mod tokio_streams;
 mod triggers;
 mod workloads;
 

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 type TestFuture = Pin<Box<dyn Future<Output = Result<(), Box<dyn Error>>>>>;
 
 /// Runs a test's function, and notes its end.
-struct AsyncCase {
+pub(crate) struct AsyncCase {
     body: fn(TokioHandle<AsyncCase>) -> TestFuture,
     is_done: Cell<bool>,
 }
@@ -37,7 +37,7 @@ impl TokioProcess for AsyncCase {
 
 type AsyncCases = Protocol<NoClients<TokioNode<AsyncCase>>>;
 
-fn cases(body: fn(TokioHandle<AsyncCase>) -> TestFuture) -> AsyncCases {
+pub(crate) fn cases(body: fn(TokioHandle<AsyncCase>) -> TestFuture) -> AsyncCases {
     let node = move |_: &NodeConfig| TokioNode::new(AsyncCase { body, is_done: false.into() }).tick(TICK);
     Protocol::without_clients("cases", 2, node).converges("done", |nodes: &[&TokioNode<AsyncCase>]| {
         nodes.iter().all(|node| node.state().is_done.get())
@@ -55,11 +55,12 @@ macro_rules! running {
         })
     };
 }
+pub(crate) use running;
 
 const TICK: Duration = Duration::from_millis(50);
 
 #[track_caller]
-fn assert_holds(protocol: AsyncCases, seeds: u64) {
+pub(crate) fn assert_holds(protocol: AsyncCases, seeds: u64) {
     let violation = violations(&protocol, seeds).next();
     assert_eq!(violation.map(|violation| violation.what), None);
 }
@@ -191,6 +192,27 @@ fn the_sum_of_a_tokio_log_survives_crashes() {
 }
 
 #[test]
+fn the_digests_of_tokio_nodes_are_compared() {
+    struct DigestOfId(NodeId);
+    impl TokioProcess for DigestOfId {
+        type Message = ();
+        type Request = ();
+        type Response = ();
+
+        async fn run(&self, _: TokioHandle<Self>) -> Result<(), Box<dyn Error>> {
+            Ok(())
+        }
+
+        fn state_digest(&self) -> Option<u64> {
+            Some(self.0.0.into())
+        }
+    }
+    let protocol = Protocol::without_clients("digests", 2, |config| TokioNode::new(DigestOfId(config.node)));
+    let what = violation_of(&protocol.faults(&[]), "state digests agree");
+    assert!(what.contains("n0 has the digest 0, and n1 has 1"), "{what}");
+}
+
+#[test]
 fn an_error_of_the_function_and_a_panic_of_a_task_fail_the_seed() {
     let what = violation_of(&running!(|_| { "x".parse::<u8>()? }), "panic");
     assert!(what.contains("`TokioProcess::run` has failed: invalid digit"), "{what}");
@@ -277,7 +299,8 @@ fn a_tick_of_zero_is_refused() {
 fn the_guide_shows_compiled_code() {
     let guide = include_str!("../../../docs/protocols/tokio.md");
     let counter = include_str!("../../src/tokio_node/log.rs").replace("///         ", "");
-    let sources = [include_str!("../../../examples/tokio/src/bin/chitchat/main.rs"), &counter];
+    let echo = include_str!("../../src/tokio_node/net/mod.rs").replace("//! ", "").replace("//!", "");
+    let sources = [include_str!("../../../examples/tokio/src/bin/chitchat/main.rs"), &counter, &echo];
     for block in guide.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
         assert!(sources.iter().any(|source| source.contains(block)), "{block}");
     }

@@ -5,6 +5,14 @@ use crate::links::frame::OVERHEAD;
 use crate::links::{LINK_TIMER, LinkEvent, OrderedLinks};
 use seedfast_boundary::{GroupId, Input, NodeId, Now, Outbox, QueueRelease};
 
+impl<P> Context<'_, P> {
+    /// Whether the protocol has declared ordered links.
+    #[doc(hidden)]
+    pub fn has_ordered_links(&self) -> bool {
+        self.host.has_ordered_links
+    }
+}
+
 impl<P: TypedProcess> Typed<P> {
     fn links(&mut self) -> &mut OrderedLinks {
         self.links.as_mut().expect("the start is the first input")

@@ -82,10 +82,7 @@ impl LoggedStorage {
 
     async fn store(&self, change: LoggedChange) -> Result<()> {
         self.state.lock().unwrap().apply(change.clone());
-        if self.log.needs_checkpoint() || self.log.append(change).await.is_err() {
-            let state = self.state.lock().unwrap().clone();
-            self.log.checkpoint(state).await.expect("the state fits");
-        }
+        self.log.write(change, || self.state.lock().unwrap().clone()).await.expect("the state fits");
         Ok(())
     }
 }
