@@ -214,6 +214,27 @@ fn a_broken_link_resets_some_streams_and_leaves_others_silent_until_a_write() {
 }
 
 #[test]
+fn a_restarted_node_connects_while_its_peer_keeps_the_former_streams() {
+    static RESTARTS: AtomicU32 = AtomicU32::new(0);
+    let client: CaseBody = body!(|node| {
+        RESTARTS.fetch_add((node.incarnation().0 > 1).into(), Relaxed);
+        TcpStream::connect("server:1").await?;
+    });
+    let server: CaseBody = body!(|_| {
+        let listener = TcpListener::bind("0.0.0.0:1").await?;
+        tokio::spawn(async move {
+            let mut kept = Vec::new();
+            loop {
+                kept.push(listener.accept().await);
+            }
+        });
+    });
+    let crashes = [FaultFamily::Crashes];
+    assert_holds(linked(client, server).faults(&crashes).spare("n1", crashes), 20);
+    assert!(RESTARTS.load(Relaxed) > 0);
+}
+
+#[test]
 fn bad_addresses_and_ports_get_errors_that_name_them() {
     let client: CaseBody = body!(|_| {
         for (address, kind) in [
@@ -266,6 +287,22 @@ fn messages_of_the_node_pass_beside_its_streams() {
         }
     });
     assert_holds(linked(client, server).faults(&[]), 2);
+}
+
+#[test]
+fn a_node_with_only_streams_keeps_no_events_of_links() {
+    struct OnlyStreams;
+    impl TokioProcess for OnlyStreams {
+        type Message = StreamSegment;
+        type Request = ();
+        type Response = ();
+
+        async fn run(&self, node: TokioHandle<Self>) -> Result<(), Box<dyn Error>> {
+            Err(format!("{:?} was kept", node.recv_event().await).into())
+        }
+    }
+    let protocol = Protocol::without_clients("only", 2, |_| TokioNode::new(OnlyStreams).streams(&[]));
+    assert_eq!(violations(&protocol.ordered_links().faults(&[]), 1).next(), None);
 }
 
 #[test]
