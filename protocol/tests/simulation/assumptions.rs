@@ -1,10 +1,10 @@
 //! Seeds use all the freedom that a protocol's assumptions give, and no more.
 
 use crate::commands::command;
-use crate::gossip::{Gossip, Quirk, gossip};
+use crate::gossip::{Gossip, Quirk, gossip, unjudged_gossip};
 use crate::{run, seeds_with, violation_of, violations};
 use seedfast_protocol::prelude::*;
-use seedfast_sim::{Fault, Impairment, PlanKey, Target, Timed};
+use seedfast_sim::{Fault, Impairment, NoTrace, PlanKey, Target, Timed, World};
 use std::collections::BTreeSet;
 
 fn correct() -> Protocol<Gossip> {
@@ -28,9 +28,7 @@ fn impairments(protocol: &Protocol<Gossip>) -> Vec<(Target, Impairment)> {
 #[test]
 fn without_assumptions_nothing_more_is_demanded_and_the_report_says_so() {
     assert_eq!(impairments(&correct()), []);
-    for key in [PlanKey::EndsIdle, PlanKey::EndsSteady] {
-        assert_eq!(seeds_with(&correct(), key).next(), None);
-    }
+    assert_eq!(seeds_with(&correct(), PlanKey::EndsSteady).next(), None);
     let text = report(correct(), "--strict --seeds 0..5", 0);
     assert!(
         text.contains("not tested   lasting faults, early timers, other sizes; if true, declare `tolerates`"),
@@ -148,8 +146,26 @@ fn recurring_outages_fail_once_steady_service_is_declared() {
 #[test]
 fn an_idle_ending_shows_a_node_that_only_a_write_repairs() {
     let lazy = gossip(Quirk::Lazy, 100);
-    assert_eq!(violations(&lazy, 50).next(), None);
-    violation_of(&lazy.tolerates(NodeLimit::Minority, &[]), "equal");
+    let seed = seeds_with(&lazy, PlanKey::EndsIdle).find(|seed| run(&lazy, *seed).broken.is_some()).unwrap();
+    let text = command(lazy.clone(), "replay gossip", &seed.to_string(), 1);
+    assert!(text.contains("declare `needs_requests_to_converge`"), "{text}");
+
+    let stated = lazy.clone().needs_requests_to_converge();
+    assert_eq!(violations(&stated, 50).next(), None);
+    let plan = lazy.plan(seed);
+    let mut scene = stated.scene(&plan, seed).unwrap();
+    assert_eq!(World::new().run(seed, &plan.schedule, &mut *scene, &mut NoTrace).broken, None);
+    assert!(report(stated, "--seeds 0..5", 0).contains("an idle ending, as declared"));
+}
+
+#[test]
+fn no_ending_is_idle_without_converges_or_with_a_judge_that_may_wait_for_a_request() {
+    let own_judge = unjudged_gossip(Quirk::None, 100).judge("whole", || NoneImpaired);
+    let stated = correct().tolerates(NodeLimit::Minority, &[]).needs_requests_to_converge();
+    let waiting = correct().eventually("any", |_| true).within(Duration::from_secs(1));
+    for protocol in [own_judge, stated, waiting] {
+        assert_eq!(seeds_with(&protocol, PlanKey::EndsIdle).next(), None);
+    }
 }
 
 /// Requires two nodes that have recovered, once there were three.

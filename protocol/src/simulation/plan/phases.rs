@@ -15,7 +15,7 @@ pub(super) const LONG_FACTOR: u64 = 16;
 /// The least default time without progress that is a stall.
 const DEFAULT_RECOVERY: Nanos = 10 * SECOND;
 /// A correct protocol may need a few of its longest timers to recover, and leave a few requests without a response meanwhile.
-pub(in crate::simulation) const TIMEOUTS_PER_RECOVERY: u64 = 5;
+pub(super) const TIMEOUTS_PER_RECOVERY: u64 = 5;
 /// An election fits into so many main timeouts.
 const SETTLING_TIMEOUTS: u64 = 2;
 /// Every restart reads the whole log, so a larger device makes seeds slower.
@@ -94,6 +94,8 @@ impl RunPhases {
             // A backoff may have doubled throughout the faults.
             .max(2 * stretched.unwrap_or_default());
         let is_declared = spec.assumptions.lasting.is_some();
+        // The statement also holds for a bundle that was found without it.
+        let may_be_idle = spec.implies_idle_convergence() && !spec.needs_requests_to_converge;
         let is_full_stack = is_set(PlanKey::FullStack);
         let reconnection = if is_full_stack { reconnection_time(window) } else { 0 };
         RunPhases {
@@ -117,11 +119,18 @@ impl RunPhases {
             awaits_failover: is_set(PlanKey::AwaitsFailover),
             paces_requests: is_set(PlanKey::PacesRequests),
             ending: RunEnding {
-                is_idle: is_declared && is_set(PlanKey::EndsIdle),
+                is_idle: may_be_idle && is_set(PlanKey::EndsIdle),
                 is_steady: is_declared && is_set(PlanKey::EndsSteady),
                 is_early: plan.has(&PlanKey::EndsEarly),
             },
         }
+    }
+
+    /// Returns the time without progress after which the run fails. It exceeds `recovery` only in a control run.
+    pub(in crate::simulation) fn stall_time(&self) -> Nanos {
+        // After an idle ending the clients continue, so slow nodes have to converge a second time.
+        let second_wait = if self.ending.is_idle { self.control.final_wait } else { 0 };
+        self.recovery + TIMEOUTS_PER_RECOVERY * self.control.patience + second_wait
     }
 
     /// Returns the time for which a run with an early end continues once nothing waits.

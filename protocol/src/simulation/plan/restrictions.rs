@@ -16,6 +16,8 @@ pub(super) enum SeedFreedom {
     ShortFaults,
     /// The run ends before the deadlines of its judges.
     EarlyEnd,
+    /// The clients wait after the heal, until the nodes have converged.
+    IdleEnding,
     /// The world carries the segments of connections instead of messages.
     Streams,
     Restarts,
@@ -44,8 +46,8 @@ impl SeedRestrictions {
     pub(in crate::simulation) fn of(planner: &ProtocolPlanner<'_>) -> Self {
         use ClusterAssumption::{ConsecutiveIds, EqualDevices, ShortUptimes};
         use SeedFreedom::{
-            EarlyEnd, LongFaults, LongUptimes, MovedHeal, OwnNetwork, Restarts, ShortFaults, SparseIds,
-            Streams, UnequalDevices,
+            EarlyEnd, IdleEnding, LongFaults, LongUptimes, MovedHeal, OwnNetwork, Restarts, ShortFaults,
+            SparseIds, Streams, UnequalDevices,
         };
         let spec = &planner.simulation;
         let faults = &spec.processes.faults;
@@ -59,6 +61,7 @@ impl SeedRestrictions {
             (assumes(ConsecutiveIds), "as declared", &[SparseIds]),
             (assumes(EqualDevices), "as declared", &[UnequalDevices]),
             (assumes(ShortUptimes), "as declared", &[LongUptimes]),
+            (spec.needs_requests_to_converge, "as declared", &[IdleEnding]),
             // An old program does not state which ages it rules out, and its log and its streams may have other formats.
             (
                 spec.old.is_some(),

@@ -6,8 +6,8 @@ mod tests;
 
 use super::course::{self, RunLength};
 use super::restrictions::SeedFreedom::{
-    EarlyEnd, LongFaults, LongUptimes, MovedHeal, OwnNetwork, Restarts, ShortFaults, SparseIds, Streams,
-    UnequalDevices,
+    EarlyEnd, IdleEnding, LongFaults, LongUptimes, MovedHeal, OwnNetwork, Restarts, ShortFaults, SparseIds,
+    Streams, UnequalDevices,
 };
 use super::row::{Situation, SituationDraw, SituationNeed};
 use super::{
@@ -119,14 +119,18 @@ pub(super) const SITUATIONS: &[Situation] = &[
         // A judge of lines with a deadline may wait for the effect of a request.
         needs: &[
             CLIENTS,
-            SituationNeed::Protocol("`tolerates`; a judge of states; no judge with a deadline", |planner| {
-                let spec = &planner.simulation;
-                spec.assumptions.lasting.is_some()
-                    && !spec.judges.is_empty()
-                    && spec.processes.judges.longest_wait().is_zero()
-            }),
+            SituationNeed::Protocol(
+                "`converges`, or `tolerates` and a judge of states; no judge with a deadline",
+                |planner| {
+                    let spec = &planner.simulation;
+                    spec.implies_idle_convergence()
+                        && !spec.judges.is_empty()
+                        && spec.processes.judges.longest_wait().is_zero()
+                },
+            ),
         ],
-        summary: "the nodes have to [converge without requests](assumptions.md#lasting-faults) after the heal",
+        uses: &[IdleEnding],
+        summary: "the nodes have to [converge without requests](assumptions.md#idle-endings) after the heal",
         draw: SituationDraw::Plan(|plan, _, _| plan.set(PlanKey::EndsIdle, 1)),
         is_in: |plan| number(plan, PlanKey::EndsIdle) > 0,
         ..Situation::USUAL

@@ -20,7 +20,7 @@ use super::upgrade::assign_builds;
 use crate::simulation::plan::devices::geometry_of;
 use crate::simulation::plan::full_stack::{WITH_PARKING, WITH_REAL_CLIENT};
 use crate::simulation::plan::messages::message_limit;
-use crate::simulation::plan::phases::{RunPhases, TIMEOUTS_PER_RECOVERY};
+use crate::simulation::plan::phases::RunPhases;
 use crate::simulation::plan::restrictions::SeedRestrictions;
 use crate::simulation::plan::untested::untested;
 use crate::simulation::plan::{existing_nodes, number};
@@ -167,7 +167,7 @@ fn hosted_scene(
         is_searched: plan.seed_kind().is_some(),
         tolerates_lasting_faults: spec.assumptions.lasting.is_some(),
         untested: untested(planner),
-        recovery: phases.recovery + TIMEOUTS_PER_RECOVERY * phases.control.patience,
+        recovery: phases.stall_time(),
         judges_only_stalls: spec.pins.is_patient,
         time_scale: TimeScale::of_plan(plan),
         extension: extension(&phases),

@@ -153,13 +153,16 @@ impl ProtocolScene {
         self.failures.extend(of_lines);
         FailureRecord::verdict(&self.failures)?;
 
-        if let Some((failure, dependence)) = self.outstanding()
+        if let Some((mut failure, dependence)) = self.outstanding()
             && !self
                 .running
                 .builds
                 .get()
                 .is_some_and(|builds| builds.excuses(&failure, self.running.members()))
         {
+            if self.clients.as_ref().is_some_and(|clients| clients.is_idle()) {
+                failure.remark += "\nthe clients were idle after the faults; if only requests repair a node, declare `needs_requests_to_converge`";
+            }
             let unexcused = self.unexcused(vec![failure], |_| Some(dependence)).pop();
             self.fail(unexcused)?;
         } else if self.slow_settings.is_none() {

@@ -48,6 +48,13 @@ impl<S: TypedService> Protocol<S> {
         self
     }
 
+    /// States that the nodes [converge](Self::converges) only while clients send requests, as with read repair. No seed
+    /// is then idle after the faults, even with [`tolerates`](Self::tolerates).
+    pub fn needs_requests_to_converge(mut self) -> Self {
+        self.simulation.needs_requests_to_converge = true;
+        self
+    }
+
     /// States that only so many nodes may be down, impaired or recovering at once, as for a protocol whose state is in
     /// memory. A fault that would exceed the limit is not injected. Call it once for each type of node that recovers.
     ///

@@ -64,12 +64,14 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Requires that `holds` becomes true of the running nodes of one type, once the faults and the clients have ended.
-    /// It does not get the nodes that are [impaired](Self::tolerates), or no members.
+    /// It does not get the nodes that are [impaired](Self::tolerates), or no members. In some seeds it also has to become true
+    /// before the clients continue after the faults, unless you state [`needs_requests_to_converge`](Self::needs_requests_to_converge).
     pub fn converges<T: TypedProcess + 'static, V: IntoVerdict>(
-        self,
+        mut self,
         name: &'static str,
         holds: impl Fn(&[&T]) -> V + Send + Sync + 'static,
     ) -> Self {
+        self.simulation.has_converges = true;
         self.add_judge(name, NodesJudge::factory(CheckedWhen::Settled, holds))
     }
 

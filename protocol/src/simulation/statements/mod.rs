@@ -110,6 +110,9 @@ pub(crate) struct SimulationSpec {
     pub(in crate::simulation) main_timeout: Option<Nanos>,
     /// Whether the user has added a [`StateJudge`], which gets the times of events.
     pub(in crate::simulation) has_own_judge: bool,
+    /// Whether the user has stated `converges`.
+    pub(in crate::simulation) has_converges: bool,
+    pub(in crate::simulation) needs_requests_to_converge: bool,
     pub(in crate::simulation) clients: Option<ClientsSpec>,
     pub(in crate::simulation) operator: Option<operator::OperatorSpec>,
     pub(in crate::simulation) restored: Vec<operator::RestoredCondition>,
@@ -148,6 +151,8 @@ impl SimulationSpec {
             has_own_duration: false,
             main_timeout: None,
             has_own_judge: false,
+            has_converges: false,
+            needs_requests_to_converge: false,
             clients: None,
             operator: None,
             restored: Vec::new(),
@@ -182,6 +187,11 @@ impl SimulationSpec {
     /// Whether the user has added any judge. `unchecked` clients are none.
     pub(in crate::simulation) fn has_judges(&self) -> bool {
         self.judge_names().next().is_some() || !self.processes.judges.is_empty()
+    }
+
+    /// Whether a statement implies that the nodes converge without requests.
+    pub(in crate::simulation) fn implies_idle_convergence(&self) -> bool {
+        self.has_converges || self.assumptions.lasting.is_some()
     }
 
     pub(in crate::simulation) fn max_message_delay(&self) -> Option<Nanos> {
