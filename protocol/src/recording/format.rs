@@ -1,12 +1,16 @@
 //! Creates a node as the header of its recording describes it.
 
+use super::causes::ReplayedUses;
 use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition, Refounding, take_task_panic};
 use crate::simulation::host::lines::with_lines;
 use seedfast_campaign::panics::quietly;
 use seedfast_replay::{RecordingFormat, RecordingOrigin, ReplaySubject};
 use seedfast_runtime::recording::ProtocolHeader;
+use std::rc::Rc;
 #[cfg(feature = "serve")]
 use {seedfast_replay::CrashInterceptor, seedfast_runtime_real::CrashDelay};
+
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 impl RecordingFormat for ProtocolDefinition {
     fn subject(&self, header: &[u8]) -> Result<ReplaySubject, String> {
@@ -36,6 +40,11 @@ impl RecordingFormat for ProtocolDefinition {
             format!("its cluster has {size} nodes, and `{name}` now has {}: replay it with the code that recorded it", self.size())
         })?;
         let mut rows = vec![("recorded by", format!("{name} with seedfast {release}"))];
+        let other_build = if !self.settings.keys().copied().eq(settings.keys()) {
+            Some("it had other settings than this one".to_owned())
+        } else {
+            (release != RELEASE).then(|| format!("it had seedfast {release}, and this one has {RELEASE}"))
+        };
         for (name, setting) in &self.settings {
             let remark =
                 if settings.contains_key(*name) { "" } else { " (the default: it was not recorded)" };
@@ -51,11 +60,13 @@ impl RecordingFormat for ProtocolDefinition {
         let refounding = refounding.map(|(number, source)| Refounding { number, source });
         let config =
             NodeConfig { origin, refounding, node, nodes, present_members, settings, has_transport: true };
-        let process = quietly(|| with_lines(&mut || recorded.process(&config)))
+        let uses = Rc::new(ReplayedUses::default());
+        let process = quietly(|| with_lines(&mut || uses.clone().follow(|| recorded.process(&config))))
             .map_err(|why| format!("its node cannot be created: {why}"))?;
         let origin = RecordingOrigin { cluster, node, incarnation, rows, warning: None, other_commit: None };
         let take_fatal_panic = if self.allows_caught_panics { || None } else { take_task_panic };
-        Ok(ReplaySubject { process, origin, take_fatal_panic })
+        let likely_causes = Box::new(move || uses.likely_causes(other_build.as_deref()));
+        Ok(ReplaySubject { process, origin, take_fatal_panic, likely_causes })
     }
 
     fn is_protocol(&self) -> bool {

@@ -1,6 +1,8 @@
-//! Recordings of real nodes (`docs/protocols/recording.md`): `tap` writes them, `format` creates a node from one, and
-//! `command` has `replay` and `show`.
+//! Recordings of real nodes (`docs/protocols/recording.md`): `tap` writes them, `format` creates a node from one,
+//! `causes` explains a difference, and `command` has `replay` and `show`.
 
+#[cfg(feature = "recordings")]
+mod causes;
 #[cfg(feature = "recordings")]
 mod command;
 #[cfg(feature = "recordings")]

@@ -52,6 +52,20 @@ fn a_real_node_has_real_randomness_and_time() {
 
 #[test]
 #[cfg(target_os = "linux")]
+fn a_recording_that_differs_names_what_the_node_has_used_of_std() {
+    let site = Site::new();
+    let mut node = site.serve_build("gambler", 0, "--record recordings");
+    site.start_build("gambler", "call 0 --cluster CLUSTER --id 0 --timeout 60s").ends(0, "");
+    drop(node.process.stdin.take());
+    node.ends(0, "");
+    let report = site.start_build("gambler", "replay recordings").ends(3, "DIFFERS");
+    for part in ["likely cause the node reads `Instant` or `SystemTime` in turn 1", "`HashSet` in turn 1"] {
+        assert!(report.contains(part), "{report}");
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
 fn a_bundle_that_differs_in_a_new_process_is_not_called_the_same() {
     let site = Site::new();
     let report =

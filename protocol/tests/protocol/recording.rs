@@ -135,7 +135,7 @@ fn a_kill_and_a_panic_are_replayed_and_drawn_and_a_change_is_named() {
     fs::write(site.path("old.rec"), with_header(&recording, &without_setting.encode())).unwrap();
     assert_contains(
         &site.expect("replay old.rec", 3, "DIFFERS"),
-        &["write 2;", "factor=1 (the default", "--until"],
+        &["write 2;", "factor=1 (the default", "--until", "likely cause another build"],
     );
     site.expect("replay old.rec all/n0-000001.rec", 3, "1 of 2 recordings did not replay the same");
     site.expect("show old.rec", 0, "DIFFERS in this code");

@@ -43,7 +43,7 @@ impl RecordingFormat for ReplicaFormat {
         });
         let (cluster, node, incarnation) = (header.cluster, header.node, header.incarnation.0);
         let origin = RecordingOrigin { cluster, node, incarnation, rows, warning, other_commit };
-        Ok(ReplaySubject { process, origin, take_fatal_panic: || None })
+        Ok(ReplaySubject { process, origin, take_fatal_panic: || None, likely_causes: Box::new(Vec::new) })
     }
 
     fn is_protocol(&self) -> bool {

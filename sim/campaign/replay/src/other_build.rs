@@ -1,14 +1,25 @@
-//! The rest of a recording that another build made, and that this one does not reproduce. Its inputs are read and
-//! checked all the same. Of its outputs there are only hashes.
+//! A recording that this build does not reproduce: the likely causes, and the rest of one that another build made. Its
+//! inputs are read and checked all the same. Of its outputs there are only hashes.
 
 use crate::files;
 use crate::session::RecordingReplay;
-use seedfast_campaign::text::count;
+use seedfast_campaign::text::{count, shell_path};
 use seedfast_campaign::user_error::UserError;
 use seedfast_runtime::recording::{RecordingEntry, ReplayedTurn, Unreadable};
 use std::path::Path;
 
 impl RecordingReplay<'_> {
+    /// Returns the lines on why the last turn of a protocol's node differs, and how to see the recorded outputs.
+    pub(crate) fn explain_difference(&self, path: &Path) -> String {
+        format!(
+            "  likely cause {}\n  compare      `replay {} --until {}` of the code that recorded it prints the recorded outputs\n{}\n",
+            (self.likely_causes)().join("\n  or           "),
+            shell_path(path),
+            self.replay.so_far().0,
+            seedfast_campaign::mismatch_advice()
+        )
+    }
+
     /// Reads the recording to its end, and with `--verbose` prints the inputs that were not replayed. Returns the lines
     /// that describe it and name the commit that reproduces it.
     pub(crate) fn read_rest(&self, path: &Path, commit: &str) -> Result<String, UserError> {

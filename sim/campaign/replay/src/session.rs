@@ -110,6 +110,7 @@ pub(crate) struct RecordingReplay<'a> {
     /// The next record, if it was read ahead.
     ahead: Option<NextRecord>,
     take_fatal_panic: fn() -> Option<String>,
+    pub(crate) likely_causes: Box<dyn Fn() -> Vec<String>>,
     /// Whether an unfinished turn is executed, although it may hang or crash.
     runs_unfinished: bool,
     pub(crate) origin: RecordingOrigin,
@@ -154,13 +155,7 @@ fn one(
     if differs && let Some(commit) = &session.origin.other_commit {
         text = format!("{}\n{}", text.trim_end(), session.read_rest(path, commit)?);
     } else if differs && format.is_protocol() {
-        text = format!(
-            "{}\n  compare      `replay {} --until {}` of the code that recorded it prints the recorded outputs\n{}\n",
-            text.trim_end(),
-            shell_path(path),
-            session.replay.so_far().0,
-            seedfast_campaign::mismatch_advice()
-        );
+        text = format!("{}\n{}", text.trim_end(), session.explain_difference(path));
     }
     let code = match ending {
         Ending::Marked(_) | Ending::Open | Ending::Unfinished | Ending::Stopped => 0,
@@ -252,7 +247,7 @@ impl<'a> RecordingReplay<'a> {
             Err(Unreadable::Torn { .. }) if format.is_protocol() => return Ok(None),
             opened => opened.map_err(|why| unusable(why.to_string()))?,
         };
-        let ReplaySubject { process, origin, take_fatal_panic } =
+        let ReplaySubject { process, origin, take_fatal_panic, likely_causes } =
             format.subject(reading.header()).map_err(unusable)?;
         let replay = Replay::new(ObservedProcess {
             process,
@@ -266,6 +261,7 @@ impl<'a> RecordingReplay<'a> {
             ahead: None,
             runs_unfinished: false,
             take_fatal_panic,
+            likely_causes,
             origin,
             replay,
             formatter: None,

@@ -41,6 +41,8 @@ pub struct ReplaySubject {
     pub origin: RecordingOrigin,
     /// Returns a panic that the process has caught since the last call, if a real node stops after such a panic.
     pub take_fatal_panic: fn() -> Option<String>,
+    /// Returns why its last turn may differ from the recorded one, the likeliest cause first.
+    pub likely_causes: Box<dyn Fn() -> Vec<String>>,
 }
 
 /// Identifies a recorded run.

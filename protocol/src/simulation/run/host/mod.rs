@@ -22,6 +22,12 @@ use std::rc::Rc;
 use sys_seeded::{OBSTACLE, SeededThread, reseed};
 use uses::StdUsers;
 
+#[cfg(feature = "recordings")]
+pub(crate) use {
+    sys_seeded::count_real_uses,
+    uses::{STD_SOURCES, with_std_uses},
+};
+
 #[derive(Default)]
 pub(crate) struct LibraryHost {
     thread: Option<SeededThread>,
@@ -140,7 +146,7 @@ impl ProcessHost for LibraryHost {
 }
 
 /// Returns a process whose turns pass through a function.
-fn surrounded(
+pub(crate) fn surrounded(
     process: Box<dyn Process>,
     turn: impl FnMut(&mut dyn Process, Now, Input, &mut Outbox) + 'static,
 ) -> Box<dyn Process> {

@@ -118,6 +118,12 @@ pub(super) fn usage() -> StdUsage {
     })
 }
 
+/// Lets [`usage`] follow the hash maps of this thread outside of a run. It always follows the other sources.
+#[cfg(feature = "recordings")]
+pub(crate) fn count_real_uses() {
+    sys_thread::find_hash_keys();
+}
+
 /// Whether std calls the functions of this module. The linker prefers any other definition in the program.
 fn is_linked() -> bool {
     static IS_LINKED: LazyLock<bool> = LazyLock::new(|| {
@@ -140,7 +146,11 @@ unsafe extern "C" fn getrandom(to: *mut u8, length: usize, flags: c_uint) -> c_l
     if STATE.with(|state| state.clocks.get().is_none()) || length == 0 {
         // A thread-local generator may keep these bytes. Only std passes flags, for the keys that each turn replaces.
         if length > 0 && flags == 0 {
-            STATE.with(|state| state.is_tainted.set(true));
+            STATE.with(|state| {
+                state.is_tainted.set(true);
+                // Outside of a run, the seed only shows `usage` that this has happened.
+                state.seed.update(|seed| seed.wrapping_add(1));
+            });
         }
         // SAFETY: the caller keeps the contract of the system call.
         return unsafe { real_syscall(libc::SYS_getrandom, [to as usize, length, flags as usize, 0, 0, 0]) };
@@ -181,8 +191,14 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, to: *mut libc::timesp
         (Some(now), CLOCK_MONOTONIC | CLOCK_MONOTONIC_COARSE | CLOCK_MONOTONIC_RAW | CLOCK_BOOTTIME) => {
             now.monotonic.as_nanos().try_into().unwrap_or(i64::MAX)
         }
-        // SAFETY: the caller keeps the contract of libc's function.
-        _ => return unsafe { real_clock_gettime(clock, to) },
+        (clocks, _) => {
+            // The replay of a recording has real clocks, and reports that the node reads them.
+            if clocks.is_none() {
+                STATE.with(count_reading);
+            }
+            // SAFETY: the caller keeps the contract of libc's function.
+            return unsafe { real_clock_gettime(clock, to) };
+        }
     };
     let nanos = nanos.saturating_add(STATE.with(count_reading));
     // SAFETY: the caller passes a writable `timespec`.

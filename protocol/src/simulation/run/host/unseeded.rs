@@ -26,6 +26,9 @@ pub(super) fn usage() -> StdUsage {
     StdUsage { clocks: 0, randomness: 0, maps: 0 }
 }
 
+#[cfg(feature = "recordings")]
+pub(crate) fn count_real_uses() {}
+
 pub(super) fn save_hash_keys() {}
 
 pub(super) fn restore_hash_keys() {}

@@ -14,56 +14,65 @@ pub(super) struct StdUsage {
     pub(super) maps: u64,
 }
 
-/// The first node of a run that has used each source.
-#[derive(Default)]
-pub(in crate::simulation) struct StdUsers {
-    clocks: OnceCell<NodeId>,
-    randomness: OnceCell<NodeId>,
-    maps: OnceCell<NodeId>,
+/// Something of std that differs between real runs, in the words of reports.
+pub(crate) struct StdSource {
+    subject: &'static str,
+    pub(crate) action: &'static str,
+    pub(crate) remedy: &'static str,
 }
+
+pub(crate) const STD_SOURCES: [StdSource; 3] = [
+    StdSource { subject: "clocks of std", action: "reads `Instant` or `SystemTime`", remedy: "use `cx.now`" },
+    StdSource {
+        subject: "randomness of std",
+        action: "uses `rand` or `getrandom`",
+        remedy: "use `cx.random`",
+    },
+    StdSource {
+        subject: "hash maps",
+        action: "creates a `HashMap` or a `HashSet`",
+        remedy: "let no output depend on its order",
+    },
+];
+
+/// Runs code of a node. Returns its result, and for each of [`STD_SOURCES`] whether it has used that.
+#[inline]
+pub(crate) fn with_std_uses<T>(work: impl FnOnce() -> T) -> (T, [bool; 3]) {
+    let before = usage();
+    let result = work();
+    (result, if usage() == before { [false; 3] } else { uses_since(before) })
+}
+
+#[cold]
+fn uses_since(before: StdUsage) -> [bool; 3] {
+    let after = usage();
+    let has_randomness = after.randomness != before.randomness;
+    #[cfg(feature = "tokio-node")]
+    if crate::tokio_node::executor::take_has_new_runtime() {
+        return [false, has_randomness, false];
+    }
+    [after.clocks != before.clocks, has_randomness, after.maps != before.maps]
+}
+
+/// For each of [`STD_SOURCES`], the first node of a run that has used it.
+#[derive(Default)]
+pub(in crate::simulation) struct StdUsers([OnceCell<NodeId>; 3]);
 
 impl StdUsers {
     /// Runs code of a node.
     #[inline]
     pub(in crate::simulation) fn watch<T>(&self, node: NodeId, work: impl FnOnce() -> T) -> T {
-        let before = usage();
-        let result = work();
-        if usage() != before {
-            self.add(node, before);
+        let (result, uses) = with_std_uses(work);
+        for (user, is_used) in self.0.iter().zip(uses) {
+            if is_used {
+                user.get_or_init(|| node);
+            }
         }
         result
     }
 
-    #[cold]
-    fn add(&self, node: NodeId, before: StdUsage) {
-        let after = usage();
-        if after.randomness != before.randomness {
-            self.randomness.get_or_init(|| node);
-        }
-        #[cfg(feature = "tokio-node")]
-        if crate::tokio_node::executor::take_has_new_runtime() {
-            return;
-        }
-        if after.clocks != before.clocks {
-            self.clocks.get_or_init(|| node);
-        }
-        if after.maps != before.maps {
-            self.maps.get_or_init(|| node);
-        }
-    }
-
     pub(super) fn evidence(&self, evidence: &mut Evidence) {
-        let sources = [
-            ("clocks of std", &self.clocks, "reads `Instant` or `SystemTime`", "use `cx.now`"),
-            ("randomness of std", &self.randomness, "uses `rand` or `getrandom`", "use `cx.random`"),
-            (
-                "hash maps",
-                &self.maps,
-                "creates a `HashMap` or a `HashSet`",
-                "let no output depend on its order",
-            ),
-        ];
-        for (subject, user, action, remedy) in sources {
+        for (StdSource { subject, action, remedy }, user) in STD_SOURCES.iter().zip(&self.0) {
             if let Some(node) = user.get() {
                 let text = format!(
                     "{node} {action}, which only simulations seed, so its recordings may not replay; {remedy}"

@@ -185,7 +185,7 @@ impl Drop for DedicatedThread {
 /// The standard library draws them once for a thread, and adds 1 for each new map. Unless each turn replaces them, a
 /// map that only a report creates would change the order of all later ones. If a later standard library stores them
 /// differently, each run gets a new thread, whose keys still follow from the seed.
-fn find_hash_keys() -> bool {
+pub(super) fn find_hash_keys() -> bool {
     if STATE.with(|state| state.hash_keys.get().is_null()) && size_of::<RandomState>() == 16 {
         // SAFETY: it consists of two integers.
         let [first, second]: [u64; 2] = unsafe { mem::transmute_copy(&RandomState::new()) };
