@@ -13,7 +13,7 @@ pub(crate) struct CaughtPanic {
     pub(crate) text: String,
     /// The invariant is `panic`, or the number of a contract.
     pub(crate) identity: FailureIdentity,
-    /// Names an earlier panic of the same turn. It is no part of the trace.
+    /// Further lines, such as an earlier panic of the same turn. They are no part of the trace.
     remark: String,
 }
 
@@ -44,6 +44,8 @@ struct Catching {
     panic: CaughtPanic,
     /// The one that has set `HAS_PANICKED`.
     first: CaughtPanic,
+    /// The remark of the next panic.
+    remark: String,
 }
 
 thread_local! {
@@ -60,10 +62,10 @@ fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
     let Some(place) = info.location() else {
         return CaughtPanic { text: message.to_owned(), identity, remark: String::new() };
     };
-    // Only the file's name is used, because a path depends on this machine and the message is part of the trace.
+    // The text has only the file's name, because a path depends on this machine and the text is part of the trace.
     let file = place.file().rsplit(['/', '\\']).next().unwrap_or_default();
     if contract.is_none() {
-        identity.set_panic(message, file, Some(place.column()));
+        identity.set_panic(message, place.file(), Some(place.column()));
     }
     CaughtPanic { text: format!("{message} ({file}:{})", place.line()), identity, remark: String::new() }
 }
@@ -76,7 +78,8 @@ pub(crate) fn catch<T>(body: impl FnOnce() -> T) -> Result<T, Box<CaughtPanic>> 
         set_hook(Box::new(move |info| {
             let caught = CATCHING.with_borrow_mut(|catching| {
                 if catching.depth > 0 {
-                    catching.panic = describe(info);
+                    catching.panic =
+                        CaughtPanic { remark: std::mem::take(&mut catching.remark), ..describe(info) };
                     if !HAS_PANICKED.replace(true) {
                         catching.first = catching.panic.clone();
                     }
@@ -113,7 +116,7 @@ pub fn with_caught_panic<T>(node: NodeId, work: impl FnOnce() -> T) -> (T, Optio
 fn mention_first_panic() {
     CATCHING.with_borrow_mut(|Catching { panic, first, .. }| {
         if HAS_PANICKED.get() && first != panic {
-            panic.remark = format!("\nnote: a panic was caught just before: {}", first.text);
+            panic.remark += &format!("\nnote: a panic was caught just before: {}", first.text);
         }
     });
 }
@@ -122,6 +125,15 @@ fn mention_first_panic() {
 fn take_first_panic(node: NodeId) -> Box<FailureRecord> {
     let panic = CATCHING.with_borrow_mut(|catching| std::mem::take(&mut catching.first));
     Box::new(panic.into_failure(Some(node.0)))
+}
+
+/// Adds a line to the report of the panic that the caller is about to raise. It may depend on the build.
+pub fn remark_on_next_panic(line: &str) {
+    CATCHING.with_borrow_mut(|catching| {
+        if catching.depth > 0 {
+            catching.remark = format!("\n{line}");
+        }
+    });
 }
 
 /// Whether a panic on this thread would be the verdict of a run. A later panic hook has to pass such a panic on.

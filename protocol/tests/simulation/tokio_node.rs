@@ -238,6 +238,21 @@ fn sockets_and_threads_name_the_host_even_if_their_errors_are_ignored() {
 
 #[test]
 #[cfg(target_os = "linux")]
+fn a_refusal_names_its_caller() {
+    #[inline(never)]
+    fn compute_in_thread() {
+        std::hint::black_box(tokio::task::spawn_blocking(|| ()));
+    }
+    let protocol = running!(|_| { tokio::spawn(async { compute_in_thread() }) });
+    let text = command(protocol, "replay cases", "0", 1);
+    let callers = text.split_once("called from ").expect(&text).1;
+    // A build with debug information has the file instead of the function.
+    let first = callers.split_whitespace().next().unwrap();
+    assert!(first.ends_with("compute_in_thread") || first.contains("simulation/tokio_node.rs"), "{text}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
 fn a_socket_is_refused_before_it_exists() {
     let protocol = running!(|_| { assert!(std::net::UdpSocket::bind("127.0.0.1:0").is_err()) });
     assert!(violation_of(&protocol, "panic").contains("seedfast-host"));

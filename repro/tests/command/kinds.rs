@@ -63,7 +63,7 @@ fn a_campaign_counts_panics_by_their_words() {
     let signatures = found["signatures"].as_array().expect("a list");
     let seeds: Vec<_> = signatures.iter().map(|signature| &signature["seeds"]).collect();
     assert_eq!(seeds, [4, 1]);
-    assert_eq!(signatures[0]["kind"], "panic: slot # is missing at kinds.rs");
+    assert_eq!(signatures[0]["kind"], "panic: slot # is missing at repro/tests/command/kinds.rs");
 }
 
 #[test]

@@ -75,7 +75,7 @@ pub use report::{mismatch_advice, set_mismatch_advice, set_unseeded_std};
 pub use run::events::matches_words;
 pub use run::execute::{execute, run};
 pub use run::extra_runs::extra_run;
-pub use run::failure_kind::{FailureKind, is_panic_kind, is_same_kind, panic_kind};
+pub use run::failure_kind::{FailureKind, is_panic_kind, is_same_kind, panic_kind, without_folders};
 pub use run::known::{
     AMQP, ITEM_MARK, KnownTally, MONGODB, TO_REVIEW, former_stream_key, known_exit, review_items, short_id,
     was_unnamed,

@@ -125,11 +125,40 @@ impl FailureIdentity {
     /// Sets the error and the place of a panic of Rust.
     pub fn set_panic(&mut self, message: &str, path: &str, column: Option<u32>) {
         self.error = message.lines().next().unwrap_or_default().to_owned();
-        self.frames = vec![path.rsplit(['/', '\\']).next().unwrap_or_default().to_owned()];
+        self.frames = vec![portable_path(path)];
         // A panic has no function name. Unlike the line, the column separates two `unwrap`s and survives edits above.
         if STANDARD_PANICS.iter().any(|start| message.starts_with(start)) {
             self.frames.extend(column.map(|column| format!("column {column}")));
         }
+    }
+}
+
+/// Returns the part of a source file's path that is the same on every machine.
+fn portable_path(path: &str) -> String {
+    let mut parts = Vec::new();
+    for part in path.split(['/', '\\']) {
+        match part {
+            "" | "." => {}
+            ".." => _ = parts.pop(),
+            _ => parts.push(part),
+        }
+    }
+    // Cargo passes the files of a workspace relative to its root, and those of other crates with their whole path.
+    if !path.starts_with(['/', '\\']) && !path.contains(':') {
+        return parts.join("/");
+    }
+    let file = parts.len().saturating_sub(1);
+    // The folders above `out`, into which a build script writes, depend on the build.
+    let root = parts.iter().rposition(|part| ["src", "out"].contains(part)).unwrap_or(file);
+    let within_crate = parts[root..].join("/");
+    match parts[..root] {
+        [.., "registry", "src", _, package] => {
+            let mut hyphens = package.match_indices('-').map(|(at, _)| at);
+            // A name has no dot, and a version has one before any hyphen.
+            let version = hyphens.rfind(|at| !package[..*at].contains('.')).unwrap_or(package.len());
+            format!("{}/{within_crate}", &package[..version])
+        }
+        _ => within_crate,
     }
 }
 
@@ -151,5 +180,24 @@ impl FailureRecord {
     /// The first of them.
     pub fn verdict(failures: &[FailureRecord]) -> Result<(), Violation> {
         failures.first().map_or(Ok(()), |first| Err(first.violation()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_path_keeps_the_folders_that_do_not_depend_on_the_machine() {
+        for (path, portable) in [
+            ("src/bin/../log/mod.rs", "src/log/mod.rs"),
+            ("store/src/lib.rs", "store/src/lib.rs"),
+            ("/a/src/store/src/log/mod.rs", "src/log/mod.rs"),
+            (r"C:\a\store\src\lib.rs", "src/lib.rs"),
+            ("/a/.cargo/registry/src/index-1f/raft-rs-0.7.0-rc.1/src/log/mod.rs", "raft-rs/src/log/mod.rs"),
+            ("/a/src/store/target/debug/build/store-1f/out/api.rs", "out/api.rs"),
+            ("/tmp/1f/main.rs", "main.rs"),
+            ("", ""),
+        ] {
+            assert_eq!(super::portable_path(path), portable);
+        }
     }
 }

@@ -6,7 +6,7 @@ use crate::cluster::ProgramSpec;
 use crate::cluster::plan::strict_tests::name_failed_line;
 use crate::kernel::{ProgramRole, ReadySign};
 use crate::platform::ProgramMain;
-use seedfast_campaign::{add_note, panic_kind};
+use seedfast_campaign::{add_note, panic_kind, without_folders};
 use seedfast_languages::suites::results::RunnerResults;
 use seedfast_languages::{PrintedError, RuntimeErrors};
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
@@ -320,8 +320,9 @@ impl ProgramWatch {
 
     /// Counts a failure if the program has declared it, and returns whether it has.
     pub(super) fn accept_declared(&mut self, failure: &FailureRecord) -> bool {
-        let is_declared =
-            panic_kind(&failure.identity).is_some_and(|kind| self.declared.kinds.contains(&kind));
+        let kinds = &self.declared.kinds;
+        let is_declared = panic_kind(&failure.identity)
+            .is_some_and(|kind| kinds.contains(&kind) || kinds.contains(&without_folders(&kind)));
         if is_declared {
             self.declared.count += 1;
             self.declared.is_recent = true;

@@ -53,6 +53,18 @@ pub fn is_panic_kind(kind: &str) -> bool {
     })
 }
 
+/// Returns a kind as releases up to 0.1.7 wrote it, whose panics had no folders. Users' lines and stored files have those.
+pub fn without_folders(kind: &str) -> String {
+    let folders = || {
+        let file = &kind[..kind.rfind(".rs")?];
+        let start = file.rfind(" at ")? + " at ".len();
+        Some(start..start + file[start..].rfind('/')? + 1)
+    };
+    let mut former = kind.to_owned();
+    former.replace_range(folders().unwrap_or_default(), "");
+    former
+}
+
 /// Returns the failures of a run. An outcome that was built by hand has only its violation.
 fn records(outcome: &Outcome) -> Cow<'_, [FailureRecord]> {
     match &outcome.broken {
@@ -124,11 +136,17 @@ impl FailureKind {
                 identity.error.clear();
             }
         }
-        let name = FailureKind::of_identity(&identity).name;
-        // An earlier release may have stored the name with a value that is masked now.
-        name == self.name
-            || name == mask(&self.name)
-            || (self.name.contains("***") && mask_within_names(&name) == mask_within_names(&self.name))
+        self.covers(&FailureKind::of_identity(&identity))
+    }
+
+    /// Whether this kind, which an earlier release may have stored, is the one that a run has now.
+    pub(crate) fn covers(&self, found: &FailureKind) -> bool {
+        [&found.name, &without_folders(&found.name)].into_iter().any(|name| {
+            // It may have been stored with a value that is masked now.
+            *name == self.name
+                || *name == mask(&self.name)
+                || (self.name.contains("***") && mask_within_names(name) == mask_within_names(&self.name))
+        })
     }
 
     /// Whether a failure of which only some parts are known may be of this kind.
@@ -207,6 +225,17 @@ mod tests {
         assert_ne!(kind, name("panic", "n0: slot 7 (of n1) is not in [1] (vote.rs:12)"));
         assert_ne!(kind, name("panic", "n0: term 7 (of n1) is not in [1] (log.rs:12)"));
         assert_eq!(name("I4", "n0: a promise was lost (in slot 3)"), "I4");
+    }
+
+    #[test]
+    fn panics_differ_by_folder_and_a_kind_without_one_covers_both() {
+        let [log, vote, stored] = ["src/log/mod.rs", "src/vote/mod.rs", "mod.rs"].map(|path| {
+            let mut failure = FailureRecord::new("panic", "");
+            failure.identity.set_panic("attempt to look at a/b.rs", path, Some(5));
+            failure
+        });
+        assert!(!is_same_kind(&log, &vote));
+        assert!(is_same_kind(&stored, &log) && is_same_kind(&stored, &vote));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Decides which kinds of failure are known, and counts the seeds that had them.
 
 use crate::base::user_error::UserError;
-use crate::run::failure_kind::FailureKind;
+use crate::run::failure_kind::{FailureKind, without_folders};
 use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
 use seedfast_sim::{
     FAULT_AT_REQUEST, KEY_MARK, KnownFailures, NO_RECOVERY, Outcome, RequestDeviation, Scenario, Violation,
@@ -54,13 +54,12 @@ impl KnownEntry {
         // Only a pattern with a fault is matched against the details of an item. Words of its error would otherwise
         // match the pattern of a finding.
         let name = match kind.name.split_once(ITEM_MARK) {
-            Some((start, _)) if kind.invariant.is_empty() && !self.pattern.contains(ITEM_MARK) => {
-                return matches(&self.pattern, start);
-            }
+            Some((start, _)) if kind.invariant.is_empty() && !self.pattern.contains(ITEM_MARK) => start,
             _ => &kind.name,
         };
         // No result of a run that may not repeat can be trusted.
-        kind.invariant != Violation::NONDETERMINISM && matches(&self.pattern, name)
+        kind.invariant != Violation::NONDETERMINISM
+            && (matches(&self.pattern, name) || matches(&self.pattern, &without_folders(name)))
     }
 }
 

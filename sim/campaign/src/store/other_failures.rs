@@ -54,7 +54,7 @@ impl OtherFailures {
     /// Adds the kinds of a run, except for the command's `own` and the known ones. Returns whether there is any.
     pub(crate) fn add(&mut self, own: &FailureKind, kinds: &[FailureKind], candidate: &Trial) -> bool {
         let new = Vec::from_iter(
-            kinds.iter().filter(|kind| kind.name != own.name && self.known.reason(kind).is_none()),
+            kinds.iter().filter(|kind| !own.covers(kind) && self.known.reason(kind).is_none()),
         );
         for kind in &new {
             let has_room = self.met.len() < MOST_KINDS;

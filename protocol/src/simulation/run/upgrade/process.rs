@@ -190,7 +190,7 @@ fn take_panic(node: NodeId, fact: &[u8]) -> Result<FailureRecord, Malformed> {
     let what = format!("{node}, in the old build: {message} ({file}:{})", reader.u32()?);
     let mut failure = FailureRecord { node: Some(node.0), ..FailureRecord::new("panic", what) };
     failure.identity.program = "old build".to_owned();
-    failure.identity.set_panic(&message, file, Some(reader.u32()?));
+    failure.identity.set_panic(&message, &path, Some(reader.u32()?));
     Ok(failure)
 }
 
