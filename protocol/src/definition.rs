@@ -301,7 +301,8 @@ impl ProtocolDefinition {
     /// Returns a copy whose messages have the kinds that new plans give them, and not those of 0.1.5.
     pub(crate) fn with_inner_kinds(&self) -> Self {
         let has_inner_kinds = (self.peer_shapes)().hides_its_kind();
-        ProtocolDefinition { messaging: Messaging { has_inner_kinds, ..self.messaging }, ..self.clone() }
+        let messaging = Messaging { has_inner_kinds, names_variants: true, ..self.messaging };
+        ProtocolDefinition { messaging, ..self.clone() }
     }
 
     /// Returns the writes that format a simulated device. A log asks for a checkpoint after `interval` records.

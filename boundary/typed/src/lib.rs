@@ -11,6 +11,7 @@
 //! Nothing here depends on the simulator, so the same protocol runs on a real runtime.
 #![forbid(unsafe_code)]
 
+mod description;
 mod encoding;
 mod kinds;
 mod limits;
@@ -28,6 +29,7 @@ mod steps;
 mod timers;
 mod wal;
 
+pub use description::describe_value;
 pub use encoding::{append_encoded, decode, decode_start, encode, encoded_len, sequence_of};
 pub use kinds::{first_variant, nested_variants};
 pub use limits::{MAX_REQUEST, MAX_RESPONSE, SizeLimits};

@@ -4,6 +4,7 @@ pub(crate) mod branches;
 pub(crate) mod intercepted;
 mod ordered;
 
+use crate::description::{describe_value, describe_with_variant};
 use crate::encode;
 use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, decode_bounded};
 use crate::kinds::first_variant;
@@ -50,11 +51,18 @@ pub struct Messaging {
     pub link_timeout: Duration,
     /// Whether the kind of a message is the variant of the first enum in it. In 0.1.5 it was the first byte.
     pub has_inner_kinds: bool,
+    /// Whether the description of a message begins with that variant. A trigger writes the first word into the trace.
+    pub names_variants: bool,
 }
 
 impl Default for Messaging {
     fn default() -> Self {
-        Messaging { is_ordered: false, link_timeout: LINK_TIMEOUT, has_inner_kinds: false }
+        Messaging {
+            is_ordered: false,
+            link_timeout: LINK_TIMEOUT,
+            has_inner_kinds: false,
+            names_variants: false,
+        }
     }
 }
 
@@ -418,7 +426,7 @@ impl<P: TypedProcess> Typed<P> {
             Input::Timer { id: LOOPBACK } if let Some(frames) = cx.loopback.as_mut().map(std::mem::take) => {
                 let messages: Vec<_> = frames.iter().map(|frame| Self::decode(frame)).collect();
                 cx.out.describe_write(OWN_MESSAGES, || {
-                    messages.iter().flatten().map(Self::text).collect::<Vec<_>>().join(", ")
+                    messages.iter().flatten().map(|one| Self::text(one, true)).collect::<Vec<_>>().join(", ")
                 });
                 for message in messages {
                     Self::deliver(protocol, cx.node, message, cx);
@@ -449,8 +457,9 @@ impl<P: TypedProcess> Typed<P> {
         }
     }
 
-    fn text(message: &P::Message) -> String {
-        P::describe_message(message).unwrap_or_else(|| format!("{message:?}"))
+    fn text(message: &P::Message, names_variant: bool) -> String {
+        let describe = if names_variant { describe_with_variant } else { describe_value };
+        P::describe_message(message).unwrap_or_else(|| describe(message))
     }
 
     #[cold]
@@ -482,7 +491,7 @@ impl<P: TypedProcess> Process for Typed<P> {
     }
 
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        let text = |bytes: &[u8]| Self::decode(bytes).ok().as_ref().map(Self::text);
+        let text = |bytes: &[u8]| Some(Self::text(&Self::decode(bytes).ok()?, self.messaging.names_variants));
         text(frame)
             .or_else(|| LinkFrame::decode(frame)?.describe(text))
             .or_else(|| self.protocol.describe_embedded(kind, frame))

@@ -1,7 +1,7 @@
 //! A protocol that serves clients, and the process around it.
 
 use crate::encoding::{REQUEST_LEVELS, decode_bounded};
-use crate::{Context, ReplyTo, Typed, TypedProcess, decode};
+use crate::{Context, ReplyTo, Typed, TypedProcess, decode, describe_value};
 use seedfast_boundary::{Buffer, Input, Kind, NodeId, Now, Outbox, Process};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -128,11 +128,11 @@ impl<S: TypedService> Process for ServingProcess<S> {
     }
 
     fn describe_request(&self, request: &[u8]) -> Option<String> {
-        decode_bounded::<S::Request>(request, REQUEST_LEVELS).ok().map(|request| format!("{request:?}"))
+        decode_bounded::<S::Request>(request, REQUEST_LEVELS).ok().as_ref().map(describe_value)
     }
 
     fn describe_response(&self, response: &[u8]) -> Option<String> {
-        decode::<(u64, S::Response)>(response).ok().map(|(_, response)| format!("{response:?}"))
+        decode::<(u64, S::Response)>(response).ok().map(|(_, response)| describe_value(&response))
     }
 
     fn describe_state(&self) -> Option<String> {

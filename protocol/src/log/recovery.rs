@@ -12,6 +12,7 @@ use seedfast_runtime::journal::{
     ExpectedOwner, Metadata, Record, Recovery, RecoveryOptions, RecoveryStatus, SnapshotFound,
 };
 use seedfast_typed::decode;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 
@@ -192,7 +193,7 @@ impl LogRecovery {
     }
 
     /// Returns the writer of a log with this number of records, and the bytes that were not taken.
-    pub(super) fn finish<R: Debug>(self, records: usize) -> (LogWriter<R>, StoredBytes) {
+    pub(super) fn finish<R: Serialize + Debug>(self, records: usize) -> (LogWriter<R>, StoredBytes) {
         let generation = self.batches.last().map_or(0, |(own, _)| *own).max(self.checkpoint_generation());
         let (journal, _) = self.journal.finish();
         let mut backlog = LogBacklog::new(&journal, records as u64, self.interval);

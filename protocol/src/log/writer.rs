@@ -7,6 +7,8 @@ use super::operations::{CompletedOperation, JournalOperations};
 use seedfast_boundary::{Buffer, Completion, IDLE_MARK, Outbox};
 use seedfast_runtime::durable_position;
 use seedfast_runtime::journal::{Checkpoint, Journal, JournalEvent, NotNow, RecordKind, Snapshot};
+use seedfast_typed::describe_value;
+use serde::Serialize;
 use std::fmt::Debug;
 
 pub(super) struct LogWriter<R> {
@@ -37,7 +39,7 @@ enum WriteStage {
     Metadata(Snapshot),
 }
 
-impl<R: Debug> LogWriter<R> {
+impl<R: Serialize + Debug> LogWriter<R> {
     pub(super) fn new(journal: Journal, backlog: LogBacklog<R>, generation: u64) -> Self {
         LogWriter { backlog, journal, stage: WriteStage::Idle, generation, last: 0 }
     }
@@ -63,7 +65,7 @@ impl<R: Debug> LogWriter<R> {
             }
             WriteStage::Batch => {
                 let describe = || {
-                    let records = self.backlog.records_up_to(self.last).map(|record| format!("{record:?}"));
+                    let records = self.backlog.records_up_to(self.last).map(describe_value);
                     records.collect::<Vec<_>>().join(", ")
                 };
                 let result = operations.submit(out, |out| journal.commit(0, false, out), describe);

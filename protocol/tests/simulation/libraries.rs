@@ -45,6 +45,29 @@ fn first_kind(protocol: &dyn Scenario, plan: &Plan) -> u8 {
         .unwrap()
 }
 
+#[test]
+fn a_message_is_described_by_its_variant_and_its_text_but_a_stored_plan_keeps_its_first_word() {
+    let message = || (7_u8, Step::Probe, b"GET /".to_vec());
+    let protocol =
+        Protocol::without_clients("words", 2, move |_| Sender::<_, 0>(message())).full_stack_percent(0);
+    let frame = seedfast_typed::encode(&message(), seedfast_boundary::Outbox::new(false).buffer());
+    let describe = |plan: &Plan| {
+        protocol.scene(plan, 0).unwrap().process(NodeId(0)).describe(seedfast_boundary::Kind(0), &frame)
+    };
+    let mut plan = protocol.plan(0);
+    assert_eq!(describe(&plan).unwrap(), r#"Probe in (7, Probe, "GET /")"#);
+    plan.remove(&PlanKey::NamesVariants);
+    assert_eq!(describe(&plan).unwrap(), r#"(7, Probe, "GET /")"#);
+}
+
+#[test]
+fn a_panic_names_its_folder_and_a_known_line_without_it_still_matches() {
+    let text = command(detectors(true), "replay detectors", "0", 1);
+    assert!(text.contains("panics at protocol/tests/simulation/libraries.rs$"), "{text}");
+    let known = detectors(true).known("ours", "^panic: assertion failed: !self.panics at libraries.rs$");
+    assert!(command(known, "replay detectors", "0", 1).contains("libraries.rs  (ours)"));
+}
+
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 enum Step {
     Probe,
@@ -138,6 +161,7 @@ fn a_replay_shows_the_lines_of_a_library_and_has_the_same_trace() {
             );
         }
         assert!(text.contains(&hash) && text.contains("logs: WARN") == panics, "{text}");
+        assert!(!text.contains("logs: TRACE"), "{text}");
     }
 }
 

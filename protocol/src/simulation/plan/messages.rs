@@ -14,13 +14,14 @@ const MESSAGE_FACTORS: [u64; 5] = [1, 1, 4, 16, 64];
 const LINK_TIMEOUTS: [u64; 5] = [0, 0, SHORTEST_LINK_TIMEOUT, 200, 500];
 pub(in crate::simulation) const SHORTEST_LINK_TIMEOUT: u64 = 90;
 
-/// Kinds are part of a trace, so only plans with this key have the new ones. Bundles of 0.1.5 lack it.
+/// Kinds and their names are part of a trace, so only plans with these keys have the new ones. Bundles of 0.1.5 lack both.
 pub(super) fn set_kinds(planner: &ProtocolPlanner<'_>, plan: &mut Plan) {
     let spec = &planner.simulation;
     let needs_key = || quietly(|| (planner.definition.peer_shapes)().hides_its_kind()).unwrap_or(true);
     if *spec.hides_kinds.get_or_init(needs_key) {
         plan.set(PlanKey::InnerKinds, 0);
     }
+    plan.set(PlanKey::NamesVariants, 0);
 }
 
 pub(super) fn draw_limit(plan: &mut Plan, course: &SeedCourse<'_>, draw: &mut Draw) {

@@ -21,6 +21,7 @@ pub(super) fn planned_definition(
         );
     }
     definition.messaging.has_inner_kinds = plan.has(&PlanKey::InnerKinds);
+    definition.messaging.names_variants = plan.has(&PlanKey::NamesVariants);
     Ok(definition)
 }
 

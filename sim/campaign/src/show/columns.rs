@@ -137,7 +137,8 @@ pub(super) fn kinds(picture: &Picture) -> BTreeMap<Class, String> {
     let mut kinds: BTreeMap<Class, Option<&str>> = BTreeMap::new();
     for message in &picture.messages {
         let words = message.words.as_str();
-        let first = words.split(|c: char| c.is_whitespace() || c == ':').next().unwrap_or_default();
+        let first =
+            words.split(|c: char| c.is_whitespace() || c == ':' || c == '(').next().unwrap_or_default();
         let word = Some(first).filter(|word| word.starts_with(|c: char| c.is_alphabetic()));
         kinds
             .entry(message.kind)

@@ -204,12 +204,13 @@ impl Drawing {
         }
         let mut line_weight = library_line_weights();
         for (number, record) in picture.records.iter().enumerate() {
-            rows.extend(record.library_lines.iter().map(|line| ProtocolRow {
+            let lines = record.library_lines.iter().filter_map(|line| Some((line, line_weight(line)?)));
+            rows.extend(lines.map(|(line, weight)| ProtocolRow {
                 at: record.at,
                 record: Some(number),
                 who: self.lane_name(record.lane),
                 text: format!("logs: {line}"),
-                weight: line_weight(line),
+                weight,
                 role: RowRole::Line,
                 ..ProtocolRow::default()
             }));

@@ -27,14 +27,15 @@ const LANDMARK: f64 = 8.0;
 /// Number of rows of a kind up to which they are rare. A line for each request is as routine as a heartbeat.
 const RARE: f64 = 12.0;
 
-/// Returns a function that weighs the lines of libraries by their levels, in the order of the run.
-pub(super) fn library_line_weights() -> impl FnMut(&str) -> f64 {
+/// Returns a function that weighs the lines of libraries by their levels, in the order of the run. A line without a
+/// weight is left to `replay --verbose`. No judge and no trigger reads the lines of libraries.
+pub(super) fn library_line_weights() -> impl FnMut(&str) -> Option<f64> {
     let mut has_panicked = false;
     move |line| match line.split(' ').next() {
-        Some("TRACE" | "DEBUG") => 0.5,
+        Some("TRACE" | "DEBUG") => None,
         // The first is the likely cause of the failure, however long ago. Later ones may only repeat it.
-        Some(CAUGHT_PANIC_LEVEL) if !std::mem::replace(&mut has_panicked, true) => NAMED,
-        _ => LINE_WEIGHT,
+        Some(CAUGHT_PANIC_LEVEL) if !std::mem::replace(&mut has_panicked, true) => Some(NAMED),
+        _ => Some(LINE_WEIGHT),
     }
 }
 
@@ -90,7 +91,6 @@ pub(super) fn prominence(rows: &[ProtocolRow], is_of_decision: &dyn Fn(&Protocol
     let rate = |(index, row): (usize, &ProtocolRow)| {
         let rarity = (RARE / counts[&*row.shape]).min(1.0);
         let strength = match row.role {
-            RowRole::Line if row.weight < LINE_WEIGHT => 0.0,
             RowRole::Line | RowRole::Crash => rarity,
             // Without such a message, a node may wait forever.
             RowRole::Loss => 1.5 * rarity,
