@@ -7,8 +7,10 @@ use std::fmt::{self, Debug};
 
 /// Maximum number of texts that are shown of one value. Each takes a pass over its description.
 const MAX_TEXTS: usize = 64;
+/// Number of printable bytes in a row that count as text among other bytes. A hash seldom has so many.
+const MIN_RUN: usize = 8;
 
-/// Returns the `Debug` of a value, with bytes in quotes if they are mostly text.
+/// Returns the `Debug` of a value, with bytes in quotes if they contain text.
 pub fn describe_value(value: &(impl Serialize + Debug)) -> String {
     ValueSurvey::of(value).with_texts(format!("{value:?}"))
 }
@@ -51,9 +53,9 @@ impl ValueSurvey {
 
     fn end_bytes(&mut self) {
         let bytes = std::mem::take(&mut self.bytes);
-        let printable = bytes.iter().filter(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace());
-        // Text often follows a short binary header.
-        let is_text = bytes.len() > 1 && 4 * printable.count() >= 3 * bytes.len();
+        let runs = bytes.split(|byte| !byte.is_ascii_graphic() && !byte.is_ascii_whitespace());
+        // Text often follows a binary header.
+        let is_text = runs.map(<[u8]>::len).any(|run| run >= bytes.len().clamp(2, MIN_RUN));
         if is_text && self.texts.len() < MAX_TEXTS {
             self.texts.push(bytes);
         }
@@ -183,9 +185,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_bytes_that_are_mostly_text_are_quoted() {
-        let value = (7_u8, b"\0GET /\r\n".to_vec(), vec![104_u64, 105], vec![0_u8, 1, 65], *b"ok");
-        assert_eq!(describe_value(&value), r#"(7, "\x00GET /\r\n", [104, 105], [0, 1, 65], "ok")"#);
+    fn only_bytes_that_contain_text_are_quoted() {
+        let value = (7_u8, b"\0GET /a\r\n".to_vec(), vec![104_u64, 105], vec![0_u8, 1, 65], *b"ok");
+        assert_eq!(describe_value(&value), r#"(7, "\x00GET /a\r\n", [104, 105], [0, 1, 65], "ok")"#);
     }
 
     #[test]
