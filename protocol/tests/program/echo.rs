@@ -1,8 +1,7 @@
 //! Nodes on Tokio that echo their streams at port 7, and use a stream of their own as a client requests.
 
 use seedfast_protocol::net::{StreamSegment, TcpListener, TcpStream};
-use seedfast_protocol::prelude::*;
-use seedfast_protocol::{TokioHandle, TokioNode, TokioProcess};
+use seedfast_protocol::{TokioHandle, TokioProcess};
 use serde::{Deserialize, Serialize};
 use std::error::Error;
 use std::future::poll_fn;
@@ -84,8 +83,4 @@ async fn write_all(stream: &mut TcpStream, mut bytes: &[u8]) -> io::Result<()> {
         bytes = &bytes[length..];
     }
     Ok(())
-}
-
-pub(crate) fn echo() -> Protocol<TokioNode<EchoNode>> {
-    Protocol::new("tally", 3, |_| TokioNode::new(EchoNode).streams(&["first", "second"])).ordered_links()
 }

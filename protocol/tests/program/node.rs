@@ -40,7 +40,11 @@ fn main() -> ExitCode {
         #[cfg(feature = "tokio-node")]
         "tolerant-adder" => adder::adder().allow_caught_panics().main(),
         #[cfg(feature = "tokio-node")]
-        "echo" => echo::echo().main(),
+        "echo" => {
+            let node =
+                |_: &NodeConfig| seedfast::TokioNode::new(echo::EchoNode).streams(&["first", "second"]);
+            Protocol::new(name, 3, node).ordered_links().main()
+        }
         "application" => application::run(),
         "beacon" => beacon::beacon().main(),
         "subscribed" => {
