@@ -41,3 +41,9 @@ fn async_raft_breaks() {
 fn utp_holds() {
     check(env!("CARGO_BIN_EXE_utp"), &["run", "--seeds", "0..20", "--rerun", "100"], 0, "HELD");
 }
+
+#[test]
+fn yamux_keeps_bytes_intact_but_hides_a_lost_connection() {
+    check(env!("CARGO_BIN_EXE_yamux"), &["run", "echoes", "--seeds", "0..20"], 0, "HELD");
+    check(env!("CARGO_BIN_EXE_yamux"), &["run", "ends", "--seeds", "0..50", "--no-shrink"], 1, "truncated");
+}
