@@ -158,6 +158,35 @@ fn listed_switches_give_the_run_of_the_drawn_ones_in_another_job() {
 }
 
 #[test]
+fn listed_switches_give_the_same_run_while_threads_take_turns() {
+    fn main() {
+        let (count, changed) = (Mutex::new(0), Condvar::new());
+        let work = |parity| {
+            for _ in 0..20 {
+                let mut count =
+                    changed.wait_while(count.lock().unwrap(), |count| *count % 2 != parity).unwrap();
+                *count += 1;
+                drop(count);
+                changed.notify_one();
+            }
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| work(1));
+            work(0);
+        });
+        println!("{:?}", std::time::Instant::now());
+    }
+    let cluster = preempted(main);
+    for seed in 0..100 {
+        let mut plan = cluster.plan(seed);
+        plan.workload.insert("preempt-percent".into(), 100);
+        plan.workload.insert("preempt-reach".into(), 2);
+        let listed = cluster.executor().unwrap().list_drawn_faults(seed, &plan).unwrap().unwrap();
+        assert_eq!(execute(&cluster, seed, &listed).hash, execute(&cluster, seed, &plan).hash, "{seed}");
+    }
+}
+
+#[test]
 fn a_thread_is_preempted_at_its_sites_only_while_another_could_run() {
     fn main<const PARKS: bool>() {
         std::thread::spawn(|| if PARKS { std::thread::park() } else { sleep(60_000) });

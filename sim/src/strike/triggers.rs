@@ -49,7 +49,7 @@ pub struct TriggerRule {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_renewed: bool,
     /// Whether no trigger fires in the instant in which its latest strike takes effect. A list of strikes cannot keep the
-    /// order of two such ones.
+    /// order of two strikes in one instant.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_spaced: bool,
     /// Selects the classes of events that are armed.

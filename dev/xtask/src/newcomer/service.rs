@@ -9,6 +9,7 @@ use std::process::Command;
 pub(crate) const PAGE: &str = "docs/simulating/services.md";
 /// The name that the manual gives to the crate.
 const NAME: &str = "ledger";
+const EXAMPLE: &str = "examples/services/src/ledger.rs";
 /// The file of the crate that has the service.
 pub(crate) const LIBRARY: &str = "src/lib.rs";
 /// The name that the manual's dependency line expects of the checkout.
@@ -72,11 +73,11 @@ impl ServiceRecipe {
         for line in self.commands.lines() {
             eprintln!("$ {line}");
             // The checkout of an earlier commit may lack the example.
-            let line = line.replace(
-                &format!("../{CHECKOUT}/examples"),
-                &shell::root().join("examples").to_string_lossy(),
-            );
-            shell::text(&mut service.command(&line))?;
+            if line.starts_with("cp ") && checkout != shell::root() {
+                shell::copy(&shell::root().join(EXAMPLE), &service.directory.join(LIBRARY))?;
+            } else {
+                shell::text(&mut service.command(line))?;
+            }
         }
         shell::write(&service.directory.join("tests/simulation.rs"), &self.test)?;
         Ok(service)
@@ -198,7 +199,7 @@ mod tests {
     fn the_manual_shows_a_failure_and_a_fix_of_the_ledger() {
         let recipe = ServiceRecipe::read().unwrap();
         FailureSummary::of(&recipe.failure).unwrap();
-        let ledger = shell::read(&shell::root().join("examples/services/src/ledger.rs")).unwrap();
+        let ledger = shell::read(&shell::root().join(EXAMPLE)).unwrap();
         assert_ne!(changed(&ledger, &recipe.fix).unwrap(), ledger);
     }
 }

@@ -26,8 +26,14 @@ impl Cluster {
         if !self.draws_own_faults() || !self.suites.is_empty() || self.has_operators() {
             return false;
         }
-        let (crash_places, cut_places): (&[u64], &[u64]) =
-            if self.has_executables() { (&CRASH_PLACES, &CUT_PLACES) } else { (&FUNCTION_PLACES, &[]) };
+        let (crash_places, cut_places): (&[u64], &[u64]) = if self.has_executables() {
+            (&CRASH_PLACES, &CUT_PLACES)
+        } else if self.default_faults.longest_outage.is_some() {
+            // A user who states the length of the long outages keeps all of them.
+            (&FUNCTION_PLACES[..2], &[])
+        } else {
+            (&FUNCTION_PLACES, &[])
+        };
         let place = seed % (2 * SEED_CYCLE);
         let affords_restarts = self.crashes.start_costs.values().all(|cost| *cost <= MAX_START_COST)
             && !self.programs.iter().any(ProgramSpec::has_few_restarts);

@@ -81,12 +81,13 @@ impl Kernel {
         if threads.points.is_none() || space.has_own_runtime() || !space.is_counting(thread) {
             return;
         }
-        let set = if self.caller.process.threads.get(thread).holds.followed.is_some() {
-            CountdownSet::Followed
-        } else if self.has_rival() {
-            CountdownSet::Points
-        } else {
+        // The rival decides first, because a replay with listed switches does not follow a thread that never switched.
+        let set = if !self.has_rival() {
             CountdownSet::Unrivalled
+        } else if self.caller.process.threads.get(thread).holds.followed.is_some() {
+            CountdownSet::Followed
+        } else {
+            CountdownSet::Points
         };
         let first = self.points().countdowns.first(set);
         self.caller.process.space.function().use_countdowns(thread, first);

@@ -128,7 +128,8 @@ impl Kernel {
                 Some(value) => result = value,
                 None => return,
             }
-            if has_points {
+            // The calls of libc are no points, but its locks wake rivals too.
+            if has_points || (call.number == libc::SYS_futex && result > 0) {
                 self.choose_countdowns(thread);
             }
         }
