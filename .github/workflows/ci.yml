@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tasks mount roots of Debian, and some tests need io_uring.
       options: --privileged --init
     steps:
@@ -26,6 +26,9 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - name: Trust the checkout, which belongs to the user of the runner
         run: git config --system safe.directory "*"
       - run: rustup component add rustfmt clippy
@@ -44,7 +47,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - uses: Swatinem/rust-cache@v2
       - run: cargo sim run
       - run: .ci/golden target/release/seedfast

@@ -57,8 +57,8 @@ impl Choices {
         self.entropies.set(number + 1);
         let mut random = Random::from_seed(mix(self.key.get()) ^ number);
         let mut bytes = [0; 32];
-        for word in bytes.chunks_exact_mut(8) {
-            word.copy_from_slice(&random.next().to_le_bytes());
+        for word in bytes.as_chunks_mut().0 {
+            *word = random.next().to_le_bytes();
         }
         bytes
     }

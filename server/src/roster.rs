@@ -102,7 +102,7 @@ pub(crate) struct StatusDocument {
 
 impl StatusDocument {
     pub(crate) fn progress(&self) -> Vec<GroupProgress> {
-        let node = |id: u8| Some(NodeId(id)).filter(|_| usize::from(id) < MAX_NODES);
+        let node = |id: u8| (usize::from(id) < MAX_NODES).then_some(NodeId(id));
         let progress = |group: &GroupDocument| {
             let learner = group.members.iter().find(|member| member.is_learner());
             GroupProgress {

@@ -1,7 +1,8 @@
 //! The format of messages, requests and responses: postcard, followed by its XXH3-64.
 
 use crate::nesting::bounded;
-use postcard::ser_flavors::{Flavor, Size};
+use postcard::ser_flavors::Flavor;
+use postcard::{DeserializerError, UnexpectedEnd};
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::codec::Malformed;
 use seedfast_boundary::{Buffer, BufferMut};
@@ -9,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::type_name_of_val;
 use std::cell::Cell;
+use std::convert::Infallible;
 
 /// Maximum number of levels of a request, as in serde_json.
 pub(crate) const REQUEST_LEVELS: usize = 128;
@@ -23,15 +25,17 @@ struct VecFlavor<'a>(&'a mut Vec<u8>);
 
 impl Flavor for VecFlavor<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         match bytes {
             [byte] => self.0.push(*byte),
             _ => self.0.extend_from_slice(bytes),
@@ -39,7 +43,7 @@ impl Flavor for VecFlavor<'_> {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }
@@ -68,7 +72,7 @@ pub fn append_encoded(value: &impl Serialize, bytes: &mut Vec<u8>) {
 /// # Panics
 /// If postcard cannot encode the type.
 pub fn encoded_len(value: &impl Serialize) -> usize {
-    let body = postcard::serialize_with_flavor(value, Size::default());
+    let body = postcard::serialized_size(value);
     body.unwrap_or_else(|_| unsupported(type_name_of_val(value))) + size_of::<u64>()
 }
 
@@ -108,13 +112,15 @@ fn intact(bytes: &[u8]) -> Option<&[u8]> {
     (xxh3_64(body) == u64::from_le_bytes(*checksum)).then_some(body)
 }
 
+pub(crate) type PostcardError = DeserializerError<UnexpectedEnd, Infallible>;
+
 /// Why bytes are no value of a type.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum DecodeFailure {
     Damaged,
     TooComplex,
     LeftOver,
-    Postcard(postcard::Error),
+    Postcard(PostcardError),
 }
 
 impl DecodeFailure {
@@ -130,10 +136,12 @@ impl DecodeFailure {
             DecodeFailure::LeftOver => {
                 ("bytes are left over", "`skip_deserializing` or `skip_serializing_if`")
             }
-            DecodeFailure::Postcard(postcard::Error::WontImplement) => {
-                ("the type needs a format that describes itself", "`tag`, `untagged` or `flatten`")
-            }
-            DecodeFailure::Postcard(postcard::Error::SerdeDeCustom) => {
+            DecodeFailure::Postcard(
+                PostcardError::UnsupportedDeserAny
+                | PostcardError::UnsupportedDeserIdent
+                | PostcardError::UnsupportedDeserIgnoredAny,
+            ) => ("the type needs a format that describes itself", "`tag`, `untagged` or `flatten`"),
+            DecodeFailure::Postcard(PostcardError::Custom(_)) => {
                 ("the type has no such variant or value", "`skip`, `skip_serializing_if` or `try_from`")
             }
             DecodeFailure::Postcard(_) => {

@@ -3,7 +3,7 @@
 //! A step is an observation of the kind [`STEP`]: the name of its type and then its value, both in postcard. The name is
 //! the one that serde uses, so it depends neither on the compiler nor on the module of the type.
 
-use crate::encoding::append_encoded;
+use crate::encoding::{PostcardError, append_encoded};
 use crate::prepared::PreparedOutput;
 use crate::{Context, TypedProcess};
 use seedfast_boundary::{Buffer, ObservationKind, Outbox};
@@ -78,18 +78,18 @@ impl TypeNames {
 /// Defines the methods that get a name, each with the types of its further arguments.
 macro_rules! fail_with_name {
     ($($method:ident($($argument:ty),*))*) => {$(
-        fn $method<V: Visitor<'de>>(self, name: &'static str, $(_: $argument,)* _: V) -> postcard::Result<V::Value> {
+        fn $method<V: Visitor<'de>>(self, name: &'static str, $(_: $argument,)* _: V) -> Result<V::Value, PostcardError> {
             self.name = name;
-            Err(postcard::Error::WontImplement)
+            Err(PostcardError::UnsupportedDeserAny)
         }
     )*};
 }
 
 impl<'de> Deserializer<'de> for &mut TypeNames {
-    type Error = postcard::Error;
+    type Error = PostcardError;
 
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> postcard::Result<V::Value> {
-        Err(postcard::Error::WontImplement)
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, PostcardError> {
+        Err(PostcardError::UnsupportedDeserAny)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -97,9 +97,9 @@ impl<'de> Deserializer<'de> for &mut TypeNames {
         name: &'static str,
         variants: &'static [&'static str],
         _: V,
-    ) -> postcard::Result<V::Value> {
+    ) -> Result<V::Value, PostcardError> {
         *self = TypeNames { name, variants };
-        Err(postcard::Error::WontImplement)
+        Err(PostcardError::UnsupportedDeserAny)
     }
 
     fail_with_name! {

@@ -138,7 +138,7 @@ impl Text {
     pub fn append(&mut self, suffix: &[u8]) {
         let chained = self.bytes.len() / BLOCK * BLOCK;
         self.bytes.extend_from_slice(suffix);
-        for block in self.bytes[chained..].chunks_exact(BLOCK) {
+        for block in self.bytes[chained..].as_chunks::<BLOCK>().0 {
             self.chain = xxh3_64_with_seed(block, self.chain);
         }
     }

@@ -14,10 +14,10 @@ const FRAME: u32 = 1 << 20;
 fn three() -> TestCluster {
     // Propose each batch at once, without waiting for more commands.
     let mut cluster = TestCluster::new(3, |config| config.eager = config.window);
-    for id in 0..3 {
+    for (id, node) in cluster.nodes.iter_mut().enumerate() {
         let mut start = start(id, 1);
         start.frame_limit = FRAME;
-        cluster.nodes[id].inbox = [Input::Start(start)].into();
+        node.inbox = [Input::Start(start)].into();
     }
     cluster
 }

@@ -112,7 +112,7 @@ fn keep_asking<R: Runtime>(runtime: &R, clients: &Clients, broken: &Rc<RefCell<O
     let (clients, broken, inner) = (clients.clone(), broken.clone(), runtime.clone());
     runtime.spawn(async move {
         let connection = clients.connect();
-        for sequence in 1u64.. {
+        for sequence in 1..=u64::MAX {
             let bytes = Buffer::from(vec![sequence as u8; sequence as usize % 50]);
             connection.request(GROUP, SessionId(4), sequence, bytes.clone());
             let mut answers = Vec::new();

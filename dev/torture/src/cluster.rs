@@ -400,10 +400,10 @@ impl TortureCluster {
             self.signal(index, "TERM")?;
         }
         let until = Instant::now() + TIMEOUT;
-        for index in 0..self.len() {
-            let Some(mut child) = self.nodes[index].replica.child.take() else { continue };
+        for (index, node) in self.nodes.iter_mut().enumerate() {
+            let Some(mut child) = node.replica.child.take() else { continue };
             let Some(status) = child.wait_for(until.saturating_duration_since(Instant::now())) else {
-                self.nodes[index].replica.child = Some(child);
+                node.replica.child = Some(child);
                 return failed(format!("replica {} did not exit in time after SIGTERM", index + 1));
             };
             if !status.success() {

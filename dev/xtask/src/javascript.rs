@@ -36,7 +36,7 @@ pub(crate) fn run() -> TaskResult {
 
     let mut tsc = tool("tsc");
     tsc.args(["--noEmit", "--allowJs", "--checkJs", "--strict", "--skipLibCheck", "--pretty", "false"]);
-    tsc.args(["--target", "es2023", "--module", "preserve", "--types", "node"]);
+    tsc.args(["--target", "esnext", "--module", "preserve", "--types", "node"]);
     tsc.args(["--typeRoots", &format!("{TOOLS}/node_modules/@types")]);
     // A new script of the picture uses the definitions of the unchecked ones.
     tsc.args(checked.iter().filter(|name| !name.contains("/tests/"))).args(unchecked);

@@ -41,7 +41,7 @@ pub fn main() -> Fallible {
 /// Sells ten numbered tickets.
 #[tokio::main]
 pub async fn seller() -> Fallible {
-    let config = redis::AsyncConnectionConfig::new().set_response_timeout(Duration::from_secs(1));
+    let config = redis::AsyncConnectionConfig::new().set_response_timeout(Some(Duration::from_secs(1)));
     let mut redis =
         redis::Client::open("redis://redis/")?.get_multiplexed_async_connection_with_config(&config).await?;
     for _ in 0..10 {

@@ -214,6 +214,7 @@ unsafe fn a_loop_that_a_handler_ends() {
     }
     signal(SIGUSR1, set as *const () as usize);
     child(|| _ = (pause_for(1), kill(getppid(), SIGUSR1)));
+    #[expect(clippy::missing_spin_loop, reason = "a `pause` would be a site, and the loop has to have none")]
     while FLAG.load(SeqCst) == 0 {}
     say("signal", &FLAG);
 }

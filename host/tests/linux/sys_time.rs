@@ -173,6 +173,10 @@ unsafe fn timers_of_processor_time() {
         pause_for(80);
         say("after a sleep", RECEIVED.load(SeqCst));
         let began = Instant::now();
+        #[expect(
+            clippy::missing_spin_loop,
+            reason = "a `pause` would be a site, and the loop has to have none"
+        )]
         while RECEIVED.load(SeqCst) == 0 && began.elapsed() < Duration::from_secs(5) {}
         say("after computing", RECEIVED.swap(0, SeqCst));
     };

@@ -46,7 +46,10 @@ fn triggered_crashes_replace_every_other_outage_of_functions() {
     let triggered =
         |cluster: Cluster| Vec::from_iter((0..28).filter(|seed| cluster.plan(*seed).schedule.has_triggers()));
     assert_eq!(triggered(cluster()), [8, 11, 13, 22, 25, 27]);
-    assert_eq!(triggered(cluster().without(FaultFamily::Crashes).without(FaultFamily::PowerLosses)), []);
+    assert_eq!(
+        triggered(cluster().without(FaultFamily::Crashes).without(FaultFamily::PowerLosses)),
+        [0_u64; 0]
+    );
 }
 
 #[test]

@@ -41,7 +41,7 @@ async fn serve(runtime: SimRuntime, node: NodeId, incarnation: Incarnation, orde
     let log = written.clone();
     let keeper = runtime.clone();
     runtime.spawn(async move {
-        for number in 0u32.. {
+        for number in 0..=u32::MAX {
             keeper.sleep(keeper.now().monotonic + Duration::from_millis(3)).await;
             let op = OperationId { incarnation, number };
             let buffer = Buffer::from(vec![log.get() as u8; 512]);

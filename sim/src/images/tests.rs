@@ -219,7 +219,9 @@ fn a_large_space_is_sampled_as_documented() {
     let legal =
         allowed(CrashModel::Relaxed8, SMALL, &(0..20).map(|w| Op::Store(w * 8, w + 1)).collect::<Vec<_>>());
     for image in &found {
-        assert!(image.chunks_exact(8).zip(&legal).all(|(word, legal)| legal.contains(word)));
+        assert!(
+            image.as_chunks::<8>().0.iter().zip(&legal).all(|(word, legal)| legal.contains(word.as_slice()))
+        );
     }
     assert_eq!(images(&medium, ImageSelection::WithNewest, 5).0, 1 + 19 + 1 + 19 + 72);
     assert_eq!(images(&medium, ImageSelection::All, 5).1, found, "the same seed draws the same images");

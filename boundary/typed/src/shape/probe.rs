@@ -47,7 +47,7 @@ impl ProbedPart {
     }
 
     fn of<V>(self, name: &'static str) -> Self {
-        ProbedPart { name, identity: Some(type_name::<V>()).filter(|_| !name.is_empty()), ..self }
+        ProbedPart { name, identity: (!name.is_empty()).then(type_name::<V>), ..self }
     }
 }
 

@@ -195,7 +195,7 @@ impl NodesJudge {
         holds: F,
     ) -> Box<dyn Fn() -> Self + Send + Sync> {
         let holds: ClusterCondition = Arc::new(move |cluster| {
-            let mut nodes = SmallVec::<[&T; 8]>::new();
+            let mut nodes = SmallVec::<&T, 8>::new();
             let mut has_excused = false;
             for (node, state) in cluster.nodes() {
                 if when == CheckedWhen::Settled

@@ -45,7 +45,7 @@ const COMMAND: usize = 16;
 impl<'a> Votes<'a> {
     /// Returns the votes in the order in which they were reported.
     pub fn iter(self) -> impl Iterator<Item = VoteSeen> + 'a {
-        self.0.chunks_exact(VOTE).map(|bytes| VoteSeen {
+        self.0.as_chunks::<VOTE>().0.iter().map(|bytes| VoteSeen {
             slot: Slot(word(bytes, 0)),
             ballot: Ballot(word(bytes, 1)),
             value: ValueId(word(bytes, 2)),
@@ -65,7 +65,9 @@ impl<'a> Commands<'a> {
     /// Returns the commands in order.
     pub fn iter(self) -> impl Iterator<Item = CommandSeen> + 'a {
         self.0
-            .chunks_exact(COMMAND)
+            .as_chunks::<COMMAND>()
+            .0
+            .iter()
             .map(|bytes| CommandSeen { session: SessionId(word(bytes, 0)), sequence: word(bytes, 1) })
     }
 

@@ -116,12 +116,8 @@ fn directories_are_verified_unchanged_and_served_with_every_key_before_and_after
         cluster.serve_all();
         compare(&cluster, &case);
         converge(&cluster);
-        for index in 0..cluster.nodes.len() {
-            assert!(
-                ask(cluster.nodes[index].clients, &["SEEDFAST", "SNAPSHOT"])
-                    .expect("it runs")
-                    .contains("is durable")
-            );
+        for node in &cluster.nodes {
+            assert!(ask(node.clients, &["SEEDFAST", "SNAPSHOT"]).expect("it runs").contains("is durable"));
         }
         (0..cluster.nodes.len()).for_each(|index| cluster.restart(index));
         compare(&cluster, &case);

@@ -209,7 +209,7 @@ impl SeedRange {
 
     /// Returns the number of seeds of this shard.
     pub fn len(&self) -> u64 {
-        let skipped = self.get(0).map_or(self.end, |first| first);
+        let skipped = self.get(0).unwrap_or(self.end);
         (self.end - skipped).div_ceil(self.shard.count)
     }
 

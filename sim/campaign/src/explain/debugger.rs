@@ -71,8 +71,12 @@ fn commands() -> std::io::Result<String> {
     // Whether gdb finds a function of Rust by its name depends on the debug information, so its address is used.
     let vector = std::fs::read("/proc/self/auxv")?;
     let words: Vec<usize> = vector.as_chunks().0.iter().map(|word| usize::from_ne_bytes(*word)).collect();
-    let entry =
-        words.chunks_exact(2).find(|pair| pair[0] == AT_ENTRY).ok_or(std::io::ErrorKind::NotFound)?[1];
+    let entry = words
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .find(|pair| pair[0] == AT_ENTRY)
+        .ok_or(std::io::ErrorKind::NotFound)?[1];
     let distance = (debugger_stop as *const ()).addr().wrapping_sub(entry).cast_signed();
     // Programs run in a fork, and the simulator traps their calls and instructions with signals.
     Ok(format!(

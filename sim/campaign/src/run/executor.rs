@@ -103,7 +103,8 @@ pub(crate) fn set_deadline(deadline: Option<Instant>) {
 /// Calls `run` under a deadline. Returns `None` if that has passed, because a run may then have been cut short.
 pub(crate) fn before<T>(deadline: Option<Instant>, run: impl FnOnce() -> T) -> Option<T> {
     let former = DEADLINE.replace(deadline);
-    let result = Some(run()).filter(|_| !is_overdue());
+    let output = run();
+    let result = (!is_overdue()).then_some(output);
     DEADLINE.set(former);
     result
 }

@@ -11,7 +11,8 @@ static LATEST: Mutex<Option<Instant>> = Mutex::new(None);
 pub fn extra_run<T>(run: impl FnOnce() -> T) -> Option<T> {
     let mark = || *LATEST.lock().unwrap_or_else(PoisonError::into_inner).insert(Instant::now());
     let began = mark();
-    let result = Some(run()).filter(|_| !is_overdue());
+    let output = run();
+    let result = (!is_overdue()).then_some(output);
     postpone_deadline(mark() - began);
     result
 }

@@ -215,7 +215,7 @@ fn draw(
         _ => (most, total),
     };
     let picture =
-        Picture::around(&ran, most, Some(total).filter(|_| purpose == PictureUse::Timeline), focus, purpose);
+        Picture::around(&ran, most, (purpose == PictureUse::Timeline).then_some(total), focus, purpose);
     let mut operations = operations::of_history(&history);
     let mut explanation = explain::explain(scenario, ExplanationRequest::of(request), &mut NoTrace)?
         .filter(|explanation| explanation.trace_hash == outcome.trace_hash);

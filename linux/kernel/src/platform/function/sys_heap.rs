@@ -177,6 +177,7 @@ macro_rules! with_caller {
     ($($name:ident: $register:literal => $function:ident;)*) => {$(
         #[unsafe(naked)]
         #[unsafe(no_mangle)]
+        #[allow(invalid_runtime_symbol_definitions, reason = "the jump leaves the arguments in their registers")]
         unsafe extern "C" fn $name() {
             naked_asm!(concat!("mov ", $register, ", [rsp]"), "jmp {}", sym $function)
         }

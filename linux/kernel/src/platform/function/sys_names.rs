@@ -40,6 +40,7 @@ pub(crate) use real;
 macro_rules! names {
     ($($name:ident($fiber:pat, $arguments:pat) => $body:expr;)*) => {$(
         #[unsafe(no_mangle)]
+        #[allow(invalid_runtime_symbol_definitions, reason = "on x86-64, these six registers hold any of their arguments")]
         unsafe extern "C" fn $name(a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> i64 {
             let fiber = current();
             // SAFETY: the caller keeps the contract of libc's function.

@@ -37,7 +37,8 @@ pub(super) fn fill(random: &mut Random) -> CaseVerdict {
     let is_amplified = !matches!(reports, Length | Nothing) && random.one_in(2);
     let growth = if is_amplified { 400 + random.below(200) } else { 1_000 + random.below(2_500) };
     let grow = resize(if is_amplified { 0 } else { growth }, growth as i64);
-    let mut restart_at = Some(limit - random.below(12 * growth)).filter(|_| random.one_in(2));
+    let restart_size = limit - random.below(12 * growth);
+    let mut restart_at = random.one_in(2).then_some(restart_size);
     let is_estimated = is_amplified && matches!(reports, Copies | GrowthOfCopies);
     // A replica has to observe the rate first, and again after a restart.
     let lacks_rate = is_estimated && restart_at.is_some();

@@ -268,7 +268,7 @@ fn check_predecessors(
     for &(returned, place) in completions {
         while let Some(step) = steps.get(predecessors.len()).filter(|step| step.invoked < returned) {
             predecessors.push(latest);
-            let writer = Some((step.deadline, step.number)).filter(|_| !step.action.is_read_only());
+            let writer = (!step.action.is_read_only()).then_some((step.deadline, step.number));
             last_two = [last_two[0].max(writer), last_two[1].max(last_two[0].min(writer))];
             if let Some(value) = step.action.stores() {
                 last_writers[value as usize] = last_writers[value as usize].max(writer);
