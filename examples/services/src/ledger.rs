@@ -13,8 +13,8 @@ use tokio::sync::Mutex;
 use tonic::transport::{Channel, Endpoint, Server};
 use tonic_prost::ProstCodec;
 
-/// The result of a `main`.
-pub type Fallible<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+/// The result of a `main` or of a call.
+pub type LedgerResult<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 const JOURNAL: &str = "/data/journal";
 const COPY: &str = "/data/copy";
@@ -28,12 +28,12 @@ struct Payments {
     ids: Vec<String>,
 }
 
-struct Journal {
+struct PaymentJournal {
     file: File,
     ids: Vec<String>,
 }
 
-impl Journal {
+impl PaymentJournal {
     async fn open() -> std::io::Result<Self> {
         drop(File::options().create(true).append(true).open(JOURNAL).await?);
         let bytes = fs::read(JOURNAL).await?;
@@ -47,7 +47,7 @@ impl Journal {
         let text = String::from_utf8_lossy(&bytes);
         // A torn record lacks its semicolon.
         let ids = text.lines().filter_map(|record| Some(record.split_once(';')?.0.to_owned())).collect();
-        Ok(Journal { file, ids })
+        Ok(PaymentJournal { file, ids })
     }
 
     async fn pay(&mut self, id: String) -> std::io::Result<()> {
@@ -59,7 +59,7 @@ impl Journal {
     }
 }
 
-async fn execute(journal: Arc<Mutex<Journal>>, method: String, request: Payments) -> Payments {
+async fn execute(journal: Arc<Mutex<PaymentJournal>>, method: String, request: Payments) -> Payments {
     let mut journal = journal.lock().await;
     if method == "List" {
         return Payments { ids: journal.ids.clone() };
@@ -75,10 +75,10 @@ async fn execute(journal: Arc<Mutex<Journal>>, method: String, request: Payments
 
 /// Runs the store.
 #[tokio::main]
-pub async fn store() -> Fallible {
-    let journal = Arc::new(Mutex::new(Journal::open().await?));
+pub async fn store() -> LedgerResult {
+    let journal = Arc::new(Mutex::new(PaymentJournal::open().await?));
     // This stands for the code that tonic generates.
-    let handle = async |State(journal): State<Arc<Mutex<Journal>>>,
+    let handle = async |State(journal): State<Arc<Mutex<PaymentJournal>>>,
                         Path(method): Path<String>,
                         request: Request| {
         let service = tower::service_fn(move |request: tonic::Request<Payments>| {
@@ -94,7 +94,7 @@ pub async fn store() -> Fallible {
     Ok(Server::builder().add_routes(routes.into()).serve("0.0.0.0:9000".parse()?).await?)
 }
 
-async fn call(store: Channel, method: &str, ids: Vec<String>) -> Fallible<Payments> {
+async fn call(store: Channel, method: &str, ids: Vec<String>) -> LedgerResult<Payments> {
     let mut client = tonic::client::Grpc::new(store);
     client.ready().await?;
     let path = format!("/ledger.Store/{method}").try_into()?;
@@ -115,7 +115,7 @@ async fn call_with_retries(store: Channel, method: &str, ids: Vec<String>) -> Re
 
 /// Runs a gateway.
 #[tokio::main]
-pub async fn gateway() -> Fallible {
+pub async fn gateway() -> LedgerResult {
     let store = Endpoint::from_static("http://store:9000").connect_timeout(CALL_TIMEOUT).connect_lazy();
     let app = Router::new()
         .route("/pay/{id}", post(|State(store), Path(id)| call_with_retries(store, "Pay", vec![id])))

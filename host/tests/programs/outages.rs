@@ -42,14 +42,13 @@ fn settings_that_leave_out_a_family_leave_out_its_relatives() {
 
 #[test]
 fn triggered_crashes_replace_every_other_outage_of_functions() {
-    let cluster = || Cluster::new().programs("db", 3, || ()).clients("user", 1, || ());
+    let cluster = || Cluster::new().programs("db", 3, || ()).clients("user", 1, || ()).durable_boot(true);
     let triggered =
         |cluster: Cluster| Vec::from_iter((0..28).filter(|seed| cluster.plan(*seed).schedule.has_triggers()));
     assert_eq!(triggered(cluster()), [8, 11, 13, 22, 25, 27]);
-    assert_eq!(
-        triggered(cluster().without(FaultFamily::Crashes).without(FaultFamily::PowerLosses)),
-        [0_u64; 0]
-    );
+    assert_eq!(triggered(cluster().longest_outage(Duration::from_secs(600))), [8, 11, 22, 25]);
+    assert!(triggered(cluster().durable_boot(false)).is_empty());
+    assert!(triggered(cluster().faults([])).is_empty());
 }
 
 #[test]

@@ -13,17 +13,17 @@ const SORT_GUARD: &str = "core::slice::sort::shared::smallsort::CopyOnDrop<";
 
 fn unoptimised_crates() -> BTreeSet<String> {
     let lines = MANIFEST.lines().filter(|line| line.contains("opt-level = 0"));
-    lines.filter_map(|line| line.split([' ', '.']).next()).map(|name| name.replace('-', "_")).collect()
+    lines.filter_map(|line| line.split([' ', '.']).next()).map(str::to_owned).collect()
 }
 
 /// Returns the latest build of a crate. The workspace leaves these crates unoptimised too, so nothing in them is inlined.
 fn library(name: &str) -> PathBuf {
     let program = std::env::current_exe().unwrap();
-    let files = program.parent().unwrap().read_dir().unwrap().map(|entry| entry.unwrap().path());
-    let builds = files.filter(|path| {
-        let file = path.file_name().unwrap().to_string_lossy();
-        file.starts_with(&format!("lib{name}-")) && file.ends_with(".rlib")
-    });
+    // Each build is in `build/PACKAGE/HASH/out`.
+    let package = program.ancestors().nth(4).unwrap().join(name);
+    let outputs = package.read_dir().into_iter().flatten().map(|build| build.unwrap().path().join("out"));
+    let files = outputs.flat_map(|out| out.read_dir().into_iter().flatten()).map(|file| file.unwrap().path());
+    let builds = files.filter(|path| path.extension().is_some_and(|extension| extension == "rlib"));
     let latest = builds.max_by_key(|path| path.metadata().unwrap().modified().unwrap());
     latest.unwrap_or_else(|| panic!("the template's profile names {name}, which is no dependency"))
 }

@@ -35,13 +35,13 @@ fn explores() {
 "#;
 
 /// The manual's test where `seedfast` also names another crate, as it does in the crate of a protocol.
-const BESIDE_A_PROTOCOL: &str = "extern crate tokio as seedfast;\nmod simulation;\n";
+const BESIDE_A_PROTOCOL: &str = "extern crate tokio as seedfast;\nmod services;\n";
 
 /// What the manual says about the crate.
 pub(crate) struct ServiceRecipe {
     /// The commands that give it its service and its dependencies.
     commands: String,
-    /// The text of `tests/simulation.rs`.
+    /// The text of `tests/services.rs`.
     test: String,
     /// The excerpt of the failure that `cargo test` prints.
     failure: String,
@@ -79,7 +79,7 @@ impl ServiceRecipe {
                 shell::text(&mut service.command(line))?;
             }
         }
-        shell::write(&service.directory.join("tests/simulation.rs"), &self.test)?;
+        shell::write(&service.directory.join("tests/services.rs"), &self.test)?;
         Ok(service)
     }
 

@@ -175,6 +175,9 @@ impl ClusterWatch {
             // A client that only sleeps after its last request is not at work.
             work.end = at.saturating_sub(kernel.borrow().time_since_network_use()).max(work.start);
         }
+        if notice == KernelNotice::Started {
+            withdraw_interrupted_panic(node, at, kernel);
+        }
         node.notice(at, notice, at < self.faults.first, kernel.borrow().runtime_errors())
     }
 
@@ -292,5 +295,18 @@ impl ClusterWatch {
                 "let the clients work for longer, or lower `faults_for`",
             )
         });
+    }
+}
+
+/// Accepts a declared panic that a program has printed, if a fault has then ended it before its exit.
+fn withdraw_interrupted_panic(node: &mut ProgramWatch, at: Nanos, kernel: &RefCell<Kernel>) {
+    let Some(message) = kernel.borrow().runtime_errors().first_mistake.clone() else { return };
+    let mut failure = FailureRecord::new("crash", "");
+    failure.identity.program = node.program.name.to_owned();
+    failure.identity.error.clone_from(&message);
+    leave_nodes();
+    node.add_output(at, &mut failure);
+    if node.accept_declared(&failure) {
+        kernel.borrow_mut().withdraw_error(&message);
     }
 }

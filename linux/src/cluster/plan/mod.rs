@@ -373,7 +373,9 @@ impl Cluster {
             None => (tests.schedule(&mut surface, &draws), tests.numbers),
         };
         let has_unsynced_boot = self.draw_unsynced_boot(&draws);
-        let has_triggers = self.replace_by_triggers(&mut schedule, &surface, seed, &draws);
+        // Triggers cannot crash a first start, and functions have them in too many seeds to forgo that.
+        let may_trigger = self.has_executables() || !has_unsynced_boot;
+        let has_triggers = may_trigger && self.replace_by_triggers(&mut schedule, &surface, seed, &draws);
         let is_light = has_triggers || self.lighten(&mut schedule, &surface, seed, &draws);
         if !is_light {
             self.add_crashes_in_starts(&mut schedule, has_unsynced_boot, &draws);

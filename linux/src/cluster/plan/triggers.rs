@@ -28,7 +28,7 @@ impl Cluster {
         }
         let (crash_places, cut_places): (&[u64], &[u64]) = if self.has_executables() {
             (&CRASH_PLACES, &CUT_PLACES)
-        } else if self.default_faults.longest_outage.is_some() {
+        } else if self.default_faults.longest_outage.is_some_and(|time| !time.is_zero()) {
             // A user who states the length of the long outages keeps all of them.
             (&FUNCTION_PLACES[..2], &[])
         } else {

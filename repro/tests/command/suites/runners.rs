@@ -214,7 +214,7 @@ fn a_client_with_which_a_test_calls_its_own_app_needs_no_timeout() {
 #[test]
 fn ava_reports_the_values_and_exceptions_of_its_tests() {
     let Some(modules) = packages("node_modules") else { return };
-    let tests = "const test = require('ava');
+    let tests = "const test = require('ava').default;
         test.before((t) => { t.context.price = 1; });
         test('pays', async (t) => { t.timeout(5); await new Promise((done) => setTimeout(done, 20000)); t.pass(); });
         test.serial('pays twice', (t) => t.is(2, t.context.price));
@@ -275,7 +275,7 @@ fn each_hook_runs_its_test_again_in_the_same_process() {
         ("jest", ""),
         ("vitest --globals", ""),
         ("mocha a.test.js", ""),
-        ("ava", "const it = require('ava');"),
+        ("ava", "const it = require('ava').default;"),
         ("tape a.test.js", "const it = require('tape');"),
         ("node --test", "const { it } = require('node:test');"),
     ] {
