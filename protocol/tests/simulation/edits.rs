@@ -91,15 +91,15 @@ fn edited_schedules_of_a_protocol_keep_their_traces() {
             .max_message_delay(Duration::from_millis(400))
     };
     expect![[r#"
-        481669809cfe915a  none
-        9f7682d5c7e9eecb  remove crashes
+        3d2153f6fde30c51  none
+        6b0eb63a5eb7f2e0  remove crashes
         1cf1ebbb023488d3  remove plain faults
         3fde9bd4c2d68e73  halve durations
         a0aa16778a775c73  halve times
         aa765e779c143fb3  move the heal
         4bd05b0c3b4e0fd9  swap nodes
-        df85cc3a628e6b57  add commands
-        2504498d4c4ff1be  reverse
+        508eb8671a369a07  add commands
+        3acc58dd0d16c304  reverse
     "#]]
     .assert_eq(&digests(protocol));
 }
