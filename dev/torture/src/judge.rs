@@ -63,15 +63,6 @@ fn durable(history: &History, finals: usize) -> Result<(), String> {
     for read in &history.operations()[finals..] {
         let Some((_, OperationEnd::Read(ReadValue::List(elements)))) = &read.ended else { continue };
         let known: BTreeSet<u64> = elements.iter().copied().collect();
-        if known.len() != elements.len() {
-            let twice =
-                elements.iter().find(|element| elements.iter().filter(|other| other == element).count() > 1);
-            return Err(format!(
-                "{} contains {} twice at the end",
-                read.key,
-                twice.copied().unwrap_or_default()
-            ));
-        }
         let first = last.entry(read.key).or_insert(Last { elements, known });
         if first.elements != elements {
             return Err(format!(
@@ -103,7 +94,12 @@ fn durable(history: &History, finals: usize) -> Result<(), String> {
         }
         written.insert((append.key, value));
     }
+    // A lost write can also cause a repeated one, which must not hide it.
     for (key, list) in &last {
+        let mut seen = BTreeSet::new();
+        if let Some(twice) = list.elements.iter().find(|element| !seen.insert(**element)) {
+            return Err(format!("{key} contains {twice} twice at the end"));
+        }
         if let Some(element) = list.elements.iter().find(|element| !written.contains(&(*key, **element))) {
             return Err(format!("{key} contains {element} at the end, which no client wrote"));
         }
@@ -146,6 +142,9 @@ mod tests {
         let lost = check_appends(&[(1, at(1)), (2, at(2))], [&[1], &[1]]).unwrap_err();
         assert!(lost.starts_with("an acknowledged write was lost: 2,"), "{lost}");
         assert!(check_appends(&[(1, at(1))], [&[1, 1], &[1, 1]]).unwrap_err().contains("twice"));
+        assert!(
+            check_appends(&[(1, at(1)), (2, at(2))], [&[1, 1], &[1, 1]]).unwrap_err().contains("was lost")
+        );
         assert!(
             check_appends(&[(1, at(1)), (2, OperationEnd::Info)], [&[1], &[1, 2]])
                 .unwrap_err()
