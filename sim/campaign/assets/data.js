@@ -58,6 +58,7 @@ function unpack(raw) {
     codes: raw.codes, codeOf: raw.records.code,
     text: (i) => raw.texts[raw.records.text[i]],
     end: raw.end, why: raw.why, programs: raw.programs,
+    messages: /** @type {any} */ (null), byName: new Map(),
   };
 
   // Moments: the steps of a process, a client, a device or the world, each with the records that belong to it.
@@ -85,7 +86,6 @@ function unpack(raw) {
   run.messages.slotEnd = run.messages.slot.map((slot, i) => slot + m.slots[i]);
   run.sentIn = grouped(sent, n);
   run.arrival = new Int32Array(n).fill(-1);
-  run.byName = new Map();
   for (let i = 0; i < count; i++) {
     run.byName.set(run.messages.id[i], i);
     for (const at of [run.messages.received[i], run.messages.copyReceived[i], run.messages.stopped[i]]) {

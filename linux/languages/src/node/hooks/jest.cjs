@@ -40,7 +40,7 @@ function prune(state, path) {
  * @param {any} settings @param {any} config @param {any} environment @param {any} runtime @param {string} path
  * @param {...unknown} rest
  */
-module.exports = (settings, config, environment, runtime, path, ...rest) => {
+const runFile = (settings, config, environment, runtime, path, ...rest) => {
   const handle = environment.handleTestEvent?.bind(environment);
   /** @type {unknown[]} */
   const errors = [];
@@ -81,7 +81,7 @@ async function startTransformer({ context: { config }, path }) {
 }
 
 /** @param {any} Runner The class of `jest-runner`. @param {string} home The directory of that package. */
-module.exports.install = (Runner, home) => {
+const install = (Runner, home) => {
   const { runTests } = Runner.prototype;
   /** @param {Array<{context: any, path: string}>} files @param {...unknown} rest */
   Runner.prototype.runTests = async function (files, ...rest) {
@@ -113,3 +113,5 @@ module.exports.install = (Runner, home) => {
     await run([file], true, (_, error) => suite.finish([error]));
   };
 };
+
+module.exports = Object.assign(runFile, { install });
