@@ -213,7 +213,6 @@ impl TypedProcess for VrReplica {
         }
     }
 
-    #[expect(clippy::collapsible_match, reason = "`follows` has effects, which a guard would hide")]
     fn receive(&mut self, from: NodeId, message: VrMessage, cx: VrTurn) {
         use VrMessage::*;
         let is_normal = self.status == VrStatus::Normal;

@@ -95,6 +95,7 @@ impl FileLog {
         self.contents.lock().unwrap().apply(change);
     }
 
+    #[expect(clippy::result_large_err, reason = "the storage traits of openraft require this error")]
     async fn change_durably(&self, change: LogChange) -> Stored {
         let (report, synced) = tokio::sync::oneshot::channel();
         self.change(change);

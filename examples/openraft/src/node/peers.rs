@@ -15,6 +15,7 @@ type PeerResult<T, E = Infallible> = Result<T, RPCError<u64, PeerNode, RaftError
 pub(super) struct HttpPeer(pub(super) reqwest::Client, pub(super) u64);
 
 impl HttpPeer {
+    #[expect(clippy::result_large_err, reason = "the network traits of openraft require this error")]
     async fn call<T: DeserializeOwned, E: std::error::Error + DeserializeOwned>(
         &self,
         path: &str,
