@@ -94,6 +94,8 @@ pub struct RuntimeErrors {
     pub first_excused: Option<String>,
     /// The first exception that points to a mistake, whether or not its process went on.
     pub first_mistake: Option<String>,
+    /// Whether another has followed it, which withdrawing the first would hide.
+    pub has_later_mistake: bool,
 }
 
 impl RuntimeErrors {
@@ -188,9 +190,8 @@ impl RuntimeErrors {
     }
 
     fn note_mistake(&mut self, message: &str) {
-        if self.first_mistake.is_none() {
-            self.first_mistake = Some(message.to_owned());
-        }
+        self.has_later_mistake = self.first_mistake.is_some();
+        self.first_mistake.get_or_insert_with(|| message.to_owned());
     }
 
     /// Discards the errors with this line from those that cause warnings.

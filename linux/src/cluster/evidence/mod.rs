@@ -175,7 +175,7 @@ impl ClusterWatch {
             // A client that only sleeps after its last request is not at work.
             work.end = at.saturating_sub(kernel.borrow().time_since_network_use()).max(work.start);
         }
-        if notice == KernelNotice::Started {
+        if matches!(notice, KernelNotice::Started | KernelNotice::SetupStarted) {
             withdraw_interrupted_panic(node, at, kernel);
         }
         node.notice(at, notice, at < self.faults.first, kernel.borrow().runtime_errors())
@@ -298,9 +298,12 @@ impl ClusterWatch {
     }
 }
 
-/// Accepts a declared panic that a program has printed, if a fault has then ended it before its exit.
+/// Accepts a declared panic that a program has printed, if the program has ended without an exit that reports it.
 fn withdraw_interrupted_panic(node: &mut ProgramWatch, at: Nanos, kernel: &RefCell<Kernel>) {
     let Some(message) = kernel.borrow().runtime_errors().first_mistake.clone() else { return };
+    if kernel.borrow().runtime_errors().has_later_mistake {
+        return;
+    }
     let mut failure = FailureRecord::new("crash", "");
     failure.identity.program = node.program.name.to_owned();
     failure.identity.error.clone_from(&message);

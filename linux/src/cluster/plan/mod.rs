@@ -373,7 +373,7 @@ impl Cluster {
             None => (tests.schedule(&mut surface, &draws), tests.numbers),
         };
         let has_unsynced_boot = self.draw_unsynced_boot(&draws);
-        // Triggers cannot crash a first start, and functions have them in too many seeds to forgo that.
+        // Triggers cannot crash a first start, so seeds of functions that test the first boot keep their drawn faults.
         let may_trigger = self.has_executables() || !has_unsynced_boot;
         let has_triggers = may_trigger && self.replace_by_triggers(&mut schedule, &surface, seed, &draws);
         let is_light = has_triggers || self.lighten(&mut schedule, &surface, seed, &draws);

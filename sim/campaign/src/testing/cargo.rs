@@ -78,9 +78,10 @@ pub(super) fn command(name: &Option<String>) -> String {
     let flags = match (parent(), std::env::var("CARGO_PKG_NAME")) {
         (Some((_, arguments)), _) => build_flags(&arguments),
         (None, Ok(package)) => {
-            // A test lies below `PROFILE/build/`.
-            let is_release = std::env::current_exe()
-                .is_ok_and(|test| test.ancestors().any(|folder| folder.ends_with("release/build")));
+            // A test lies in `PROFILE/build/PACKAGE/HASH/out/`.
+            let is_release = std::env::current_exe().is_ok_and(|test| {
+                test.ancestors().nth(4).is_some_and(|folder| folder.ends_with("release/build"))
+            });
             format!("{} -p {package}", if is_release { " --release" } else { "" })
         }
         (None, Err(_)) => {
