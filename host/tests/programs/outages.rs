@@ -48,7 +48,7 @@ fn triggered_crashes_replace_every_other_outage_of_functions() {
     assert_eq!(triggered(cluster()), [8, 11, 13, 22, 25, 27]);
     assert_eq!(triggered(cluster().longest_outage(Duration::from_secs(600))), [8, 11, 22, 25]);
     assert!(triggered(cluster().durable_boot(false)).is_empty());
-    assert!(triggered(cluster().faults([])).is_empty());
+    assert!(triggered(cluster().without(FaultFamily::Crashes).without(FaultFamily::PowerLosses)).is_empty());
 }
 
 #[test]

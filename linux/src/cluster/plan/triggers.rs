@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, ProgramSpec};
 use seedfast_harness::sampler::Draws;
+use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::{RuleSurface, SEED_CYCLE, triggered_schedule};
 use seedfast_sim::Schedule;
 
@@ -10,6 +11,7 @@ const CRASH_PLACES: [u64; 2] = [SEED_CYCLE + 2, SEED_CYCLE + 3];
 const CUT_PLACES: [u64; 2] = [SEED_CYCLE + 3, SEED_CYCLE + 4];
 /// The places of the crashes of functions. Those restart cheaply, and have enough seeds to give up every other outage.
 const FUNCTION_PLACES: [u64; 3] = [SEED_CYCLE + 1, SEED_CYCLE + 4, SEED_CYCLE + 6];
+const CRASH_FAMILIES: [FaultFamily; 2] = [FaultFamily::Crashes, FaultFamily::PowerLosses];
 /// The highest cost of a start, in system calls, at which a seed can afford dozens of restarts.
 const MAX_START_COST: u64 = 2_000;
 
@@ -28,6 +30,9 @@ impl Cluster {
         }
         let (crash_places, cut_places): (&[u64], &[u64]) = if self.has_executables() {
             (&CRASH_PLACES, &CUT_PLACES)
+        } else if !self.faults.families.iter().any(|family| CRASH_FAMILIES.contains(family)) {
+            // Other triggers are not worth an outage.
+            (&[], &[])
         } else if self.default_faults.longest_outage.is_some_and(|time| !time.is_zero()) {
             // A user who states the length of the long outages keeps all of them.
             (&FUNCTION_PLACES[..2], &[])
