@@ -4,6 +4,77 @@
 //! that list and is recomputed whenever the list changes, so that overlapping faults need no rules of their own: a
 //! link is cut while any cut is active, a node is paused while any pause is active, and of two values the later
 //! fault's applies.
+//!
+//! `docs/simulating/faults.md` lists the faults for users. The sections below add the details.
+//!
+//! # Timing
+//!
+//! Every draw depends only on the seed and on what it decides, so removing one fault leaves all other draws as they
+//! were. Faults may overlap, and of two values the later one applies. They are injected before the other events of
+//! their instant, but after the first start. At time zero, the conditions of a `Protocol`'s links and disks, its
+//! Byzantine nodes, and a crash within a first turn take effect before that start.
+//!
+//! For a `Protocol` with `tolerates`, `"focus"` is the member that has lately sent most. Without a leader it is node 0.
+//!
+//! # The network
+//!
+//! `tail` makes a message up to `tail_max` late, and `reordering` up to three times `latency_max`. `corruption` flips
+//! up to three bits, or cuts the end off. A `partition` replaces an earlier one, and an endpoint in no group is alone.
+//! `starve` spares streams.
+//!
+//! The network never invents a message, delivers a third copy, or damages the sender, the group or the kind of a
+//! message. The connection of a protocol's client keeps its order and its bytes, but loses data silently at a cut. When
+//! its node crashes, the client is notified one latency later.
+//!
+//! # Processes and clocks
+//!
+//! In a `pause` with `sampled`, the first input keeps the clock reading of its arrival. `terminate` sends a program its
+//! stop signal. `drift` changes the rate up to a thousandfold.
+//!
+//! The `cut` places a crash between two turns (`"now"`), or within the next turn that allows it:
+//! `{ after-output = K }`, after a `"drawn"` number of outputs, `"after-write"`, or so that a power loss will `"tear"`
+//! a write. Another crash of that node cancels one that still waits.
+//!
+//! The monotonic clock never steps back, even in a restart. A perfect wall clock begins at 2026-01-01T00:00:00Z. Timers
+//! follow their node's monotonic clock, and a protocol's clients have true time.
+//!
+//! The world itself reports the violations `panic`, `livelock` (100,000 turns while no time passes), `storm`, `storage`
+//! (a breach of the rules, or more than 128 operations in flight), `boundary` (a frame above `frame_limit`) and
+//! `schedule`.
+//!
+//! # Devices
+//!
+//! Each crash draws the share of unsynced sectors that survives: none, 10, 50 or 90 %, or all. At most 1,024 writes are
+//! volatile at once, and then the oldest becomes durable. A fault of a disk can name a `device`. After `fail-sync`,
+//! each sector is durable, lost, or lost but still readable. `rot` flips 1 to 64 bits in each block.
+//!
+//! A `place` is `{ drawn = BLOCKS }` or `{ range = { at = OFFSET, length = BYTES } }`. For all devices of a node,
+//! `disk-degrade` sets another `disk` while it `lasts`, and `lose-devices` cuts the power and replaces them, with an
+//! optional `restart_after`.
+//!
+//! A crash can fall between any two stores, flushes and fences, none of which can fail. At most 4,096 lines hold
+//! pending stores. `caches` selects what a power loss leaves of them: any stored value in each 8-byte word
+//! (`"relaxed-8"`, the default), a prefix of the stores to each 64-byte line (`"px86"`, as x86 guarantees), or
+//! everything (`"eadr"`).
+//!
+//! Damage affects only durable blocks that no write is changing. The field `atlas` of `disk` restricts it:
+//!
+//! | `atlas` | damage may affect |
+//! |---|---|
+//! | `minority`, the default | a minority of the nodes in one run (so none, if a protocol has only one or two), and only where `Scene::may_damage` allows it |
+//! | `everybody` | any node, where the scene allows it |
+//! | `off` | anything |
+//!
+//! # Impairments and the heal
+//!
+//! `impair` breaks its `target` while clients continue with the others. It outlasts the heal, for the rest of the run
+//! unless it has `lasts`. Its `how` is `"down"`, `"cannot-send"`, `"cannot-receive"`, `{ cannot-receive-from = N }`,
+//! `{ cut-off-from = N }`, `"devices-hang"`, `{ devices-slow = FACTOR }` or
+//! `{ far-away = { latency = TIME, throttle = RATE } }`.
+//!
+//! `heal` ends all other faults, cancels those that wait, starts every node that is down, and sets the clocks to true
+//! speed. Links and disks keep their latencies, but no longer fail. Damage stays. A process that halts afterwards in
+//! the same incarnation is restarted, because an earlier error may have reached it only then.
 
 use crate::context::{QueuedEvent, WorldContext};
 use crate::schedule::{Disk, Fault, Impairment, Network, Target};

@@ -37,7 +37,7 @@
 //! # `file-systems`
 //!
 //! `cargo xtask file-systems --cuts 12` cuts the power under ext4, XFS and btrfs. The crash models of files
-//! (`docs/simulating/crashes.md`) have to produce every state that it sees. The converse is not checked. No page is
+//! (`docs/simulating/files.md`) have to produce every state that it sees. The converse is not checked. No page is
 //! torn under btrfs, which would then not mount.
 #![forbid(unsafe_code)]
 

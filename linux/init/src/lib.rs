@@ -3,6 +3,72 @@
 //! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
 //!
 //! It is a crate so that it can be compiled without the optimisation that `seedfast` needs. It is no public interface.
+//!
+//! # What is drafted
+//!
+//! `init` overwrites no file, and exits with 0 even if lines marked `to do` remain. Without a command, it guesses:
+//!
+//! | the project has | the draft |
+//! |---|---|
+//! | tests, unless all pass without a server | their servers, and a `[suite.tests]` |
+//! | otherwise a Compose file | its services, and a script that checks that each recovers |
+//! | otherwise a program that listens | that program, its databases, and the same script |
+//! | otherwise tests or a program | those alone |
+//! | none of these | a sample |
+//!
+//! `COMPOSE_FILE`, in your shell or in `.env`, selects the Compose files. `COMPOSE_PATH_SEPARATOR` replaces the colon
+//! between them.
+//!
+//! `init` ignores the tests if you pass `--no-suite`, or if a Compose file has an `images.tar` or an OCI layout beside
+//! it.
+//!
+//! # The trial
+//!
+//! The trial adds hosts, servers, users, databases, variables and migrations. For a server that `init` cannot start, it
+//! leaves a table to complete. If you gave no command and the tests reach no server, it tries another script of
+//! `package.json`.
+//!
+//! A trial runs at least five tests, and stops after 20 seconds, or after 60 if none has reached a server. A runner
+//! with JUnit XML runs all of them, within 90 seconds. `--no-trial` runs nothing, and guesses the servers from CI,
+//! Compose, variables, dependencies and the addresses in the code.
+//!
+//! | project | runner | environment |
+//! |---|---|---|
+//! | Python | pytest, `unittest`, `manage.py test`, or the `django test` of `tox.ini` or a Makefile | a venv in the project, the active one, that of a uv workspace, or that of Poetry or Pipenv |
+//! | `package.json` | Jest, Vitest, Mocha, AVA, tape or `node --test`, from `test:integration` or `test`, without the linters and coverage around it | `node_modules`, and the Node in your `PATH` |
+//! | `go.mod` | `go test ./...`, with build tags such as `integration` | compiled on the machine |
+//! | `Cargo.toml` | `cargo test` | compiled on the machine |
+//! | `Gemfile` | RSpec or Minitest, by JUnit XML | `vendor/bundle` |
+//! | `pom.xml` | Surefire, by JUnit XML | `target` and `~/.m2/repository`, after one `mvn test` |
+//! | `composer.json` | PHPUnit, by JUnit XML | `vendor` |
+//! | any other | your command, by JUnit XML; the report is the `.xml` that the command names | the machine's programs |
+//!
+//! The plugin that replaces Testcontainers under pytest is `cluster_containers.py`.
+//!
+//! # Databases and secrets
+//!
+//! `init` runs the installed server. Failing that, it uses the official image that the project names, except for MySQL
+//! and RabbitMQ.
+//!
+//! Variables that hold database addresses come from your shell, GitHub Actions, GitLab CI, `.env` and its relatives, a
+//! `Makefile` or `tox.ini`.
+//!
+//! `[server.migrate]` applies Compose's initial SQL. It then runs Alembic, Django, Flask-Migrate, Prisma, Knex,
+//! Drizzle, Sequelize, Rails, Laravel, Doctrine, a script `migrate`, a `schema.sql`, or the SQL files in `migrations`.
+//!
+//! Passwords are removed from the addresses in variables. From `.env` and your shell, `init` copies only the addresses
+//! of databases, and skips those with a domain, such as `db.example.com`. If your code reads other variables, it takes
+//! their values from CI or `.env.example`, provided that they are plain words. A variable whose name suggests a secret
+//! gets a placeholder.
+//!
+//! # Limits
+//!
+//! - The script that checks the services of a Compose file sends HTTP only to those that seem to serve it. To the
+//!   others it only connects.
+//! - Of each language, the 1,000 shallowest files of up to 256 KiB are read.
+//! - RSpec's examples without a title cannot be selected, and are left out. Of Maven's modules, only the first level is
+//!   drafted.
+//! - The drafts for Rails, Spring, Laravel, Symfony and official images have not been run.
 #![forbid(unsafe_code)]
 
 mod command;

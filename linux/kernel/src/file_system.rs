@@ -1,6 +1,6 @@
 //! The file systems whose behaviour in a power loss can be simulated.
 
-/// The crash model of the nodes' files. `docs/simulating/crashes.md` compares them.
+/// The crash model of the nodes' files. `docs/simulating/files.md` compares them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FileSystem {

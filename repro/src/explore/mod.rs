@@ -114,7 +114,7 @@ pub(crate) struct ExploreSettings {
 pub(crate) struct Exploration {
     pub(crate) total: ExplorerTally,
     pub(crate) wall: Duration,
-    /// Total processor time that the workers spent exploring.
+    /// Total CPU time that the workers spent exploring.
     pub(crate) busy: Duration,
     pub(crate) case: Option<CrashCase>,
     pub(crate) shrunk: Option<CrashCase>,
@@ -321,7 +321,7 @@ fn worker(
     }
 }
 
-/// Returns the processor time of this thread, if the kernel provides it.
+/// Returns the CPU time of this thread, if the kernel provides it.
 fn thread_nanos() -> Option<u64> {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     text.split(' ').next()?.parse().ok()

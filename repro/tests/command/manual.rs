@@ -125,5 +125,5 @@ fn a_script_sets_the_latency_of_one_direction() {
     let test = "for n in 1 2 3; do
         start=${EPOCHREALTIME/.}; get; tenths+=\" $(((${EPOCHREALTIME/.} - start + 50000) / 100000))\"; sleep 4
         done; echo took$tenths";
-    follow(&block("network.md", "Latency, bandwidth and packet loss"), test).prints("took 0 2 0");
+    follow(&block("programs.md", "Latency, bandwidth and packet loss"), test).prints("took 0 2 0");
 }

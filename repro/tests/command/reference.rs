@@ -1,4 +1,4 @@
-//! Writes the manual's pages of flags and keys, and the JSON schema, from their definitions.
+//! Checks the help, and writes the manual's page of keys and the JSON schema from their definition.
 //! `UPDATE_EXPECT=1 cargo test -p seedfast --test command reference` renews them.
 
 use crate::cluster_file::{in_directory, one_seed};
@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const KEYS: &str = "linux/src/cluster/file/keys.txt";
 const RENEWAL: &str = "`UPDATE_EXPECT=1 cargo test -p seedfast --test command reference`";
-const END: &str = "\n<!-- end of the written part -->";
 /// A text with a parameter can take the place of any value.
 const PARAMETER: &str = r"\{[^{}]+\}";
 
@@ -155,16 +154,6 @@ fn the_page_of_keys_and_the_schema_are_current() {
         assert!(schema.pointer(target).is_some(), "{KEYS} uses the unknown form {target}");
     }
     is_current("repro/src/cluster.schema.json", &text);
-}
-
-#[test]
-fn the_page_of_flags_is_current() {
-    let start = format!("<!-- written from the help by {RENEWAL} -->\n");
-    let page = read_text(format!("{ROOT}/docs/simulating/cli.md"));
-    let (before, rest) = page.split_once(&start).expect("the written part begins");
-    let (_, after) = rest.split_once(END).expect("the written part ends");
-    let commands = in_directory(&Scratch::new("reference-flags"), "help --markdown").exits(0).out;
-    is_current("docs/simulating/cli.md", &format!("{before}{start}{commands}{END}{after}"));
 }
 
 #[test]

@@ -16,6 +16,16 @@
 //! code of its own and without a verdict, which nothing here can prevent. A process that cannot continue halts with
 //! `Outbox::halt`, or panics. A CI job can detect such an exit, because the last line of the output, or the object of
 //! `--json`, is missing then.
+//!
+//! On a loaded machine, `--watchdog` stretches up to tenfold.
+//!
+//! Among the exit codes, a signal outranks 3, which outranks `BROKEN`, then
+//! `REFUSED` and `INCOMPLETE`, then `DOUBTFUL`.
+//!
+//! - `shrink` and `why` exit with 0 once their file is written, with 2 if the seed breaks nothing, and with 3 if two
+//!   runs of it differ.
+//! - `check` exits with 0 for `HELD`, with 1 for `BROKEN`, `DOUBTFUL` or `UNDECIDED`, and with 2 for a malformed
+//!   history or an `UNCHECKED` one, which proves nothing.
 
 #[doc(hidden)]
 pub use crate::base::identity::banner;
@@ -48,7 +58,11 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::process::ExitCode;
 
-const EXIT_CODES: &str = "Exit codes:
+const UNITS_AND_EXIT_CODES: &str = "\
+A TIME has the unit ns, us, ms, s, m, h or d, as in 1.5s or 1m30s.
+NO_COLOR=1 turns colours off.
+
+Exit codes:
   0 all held, or the command gives no verdict
   1 an invariant was violated, or a warning or an item to review makes the result doubtful
   2 wrong usage, a problem of the machine, or a scenario that refused its plan
@@ -76,7 +90,7 @@ const EXAMPLES: &[&str] = &[
 /// Deterministic simulation testing: runs a cluster under seeded faults, and replays any failure byte for byte.
 #[derive(Parser)]
 #[command(name = "seedfast", version)]
-#[command(after_help = EXIT_CODES)]
+#[command(after_help = UNITS_AND_EXIT_CODES)]
 struct CommandLine<E: Extension> {
     #[command(subcommand)]
     command: AnyCommand<E>,

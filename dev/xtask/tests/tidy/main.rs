@@ -151,6 +151,18 @@ fn processes_are_described_in_technical_terms() {
     none(found, "name the node, client or incarnation, and say that it sends, receives or reports");
 }
 
+/// Returns the doc comments of the files that define the commands of `seedfast`, from which clap makes the help.
+fn help_of_the_simulator() -> Vec<(String, String)> {
+    let crates = ["sim/campaign/src/", "repro/src/", "runtime/help/src/"];
+    let mut sources = files(|name| crates.iter().any(|folder| name.starts_with(folder)));
+    sources.retain(|(_, text)| text.contains("#[arg(") || text.contains("#[command("));
+    for (_, text) in &mut sources {
+        let comments: Vec<_> = text.lines().filter(|line| line.trim_start().starts_with("///")).collect();
+        *text = comments.join("\n");
+    }
+    sources
+}
+
 #[test]
 fn the_manual_and_the_help_use_the_words_of_the_field() {
     let replaced = [
@@ -161,11 +173,12 @@ fn the_manual_and_the_help_use_the_words_of_the_field() {
         ("texts|a text in|a text that|a text with|a text or", "string"),
         ("story|stories", "timeline"),
     ];
-    // The help of `seedfast` is a page of the manual. That of the server is in these comments.
+    // The help of the server is in these comments.
     let others = ["README.md", "CHANGELOG.md", "server/src/cli.rs", "server/src/offline/cli.rs"];
     let about_directed_tests = ["state-machine.md", "scenarios/src/story/", "CHANGELOG.md"];
     let mut found = Vec::new();
-    for (name, text) in files(|name| name.starts_with("docs/") || others.contains(&name)) {
+    let pages = files(|name| name.starts_with("docs/") || others.contains(&name));
+    for (name, text) in pages.into_iter().chain(help_of_the_simulator()) {
         // Released names and output stand in back quotes.
         let prose = String::from_iter(text.split('`').step_by(2)).to_lowercase();
         for line in prose.lines() {

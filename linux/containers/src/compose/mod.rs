@@ -2,6 +2,28 @@
 //!
 //! `yaml` parses a file, `variables` interpolates it, `long_form` gives each key one spelling, `project` merges the files,
 //! `keys` refuses what cannot be simulated, and `service` and `mounts` convert the rest. `problems` collects the refusals.
+//!
+//! # Keys
+//!
+//! Interpolation from the shell and `.env`, anchors, `include`, `extends`, `!reset` and `!override` follow the Compose
+//! specification. `$PWD` is the directory of the cluster file. An unknown key is an error.
+//!
+//! | | keys of a service |
+//! |---|---|
+//! | honoured | `image`, `build` (only to name the image `PROJECT-SERVICE`, or podman's `PROJECT_SERVICE`), `command`, `entrypoint`, `environment`, `env_file`, `user`, `group_add`, `init`, `working_dir`, `profiles`, `depends_on`, `healthcheck`, `restart`, `stop_signal`, `stop_grace_period`, `scale`, `deploy.replicas`, `deploy.restart_policy`, `volumes`, `volumes_from`, `read_only`, `tmpfs`, `secrets`, `configs`, `hostname`, `domainname`, `container_name`, `links`, `extra_hosts`, the `aliases` of `networks` |
+//! | refused, with the line number | another `platform` or `runtime`, `privileged`, a `cap_add` such as `NET_ADMIN`, `devices`, `gpus`, shared namespaces, `network_mode: none`, fixed addresses, hooks, `external_links`, `provider`, `models`, `use_api_socket`, external secrets, mounts of sockets, images and devices |
+//! | ignored, which a run reports | all others, such as `ports`, `labels`, `logging`, `tty`, `sysctls` and limits of resources |
+//!
+//! If a service has no health check, `warm_up` is 10 s by default. `strict_loopback` is on unless a service has
+//! `network_mode: host`. As under Docker, a service without `restart` stays down once it has exited by itself.
+//!
+//! # Differences from Compose
+//!
+//! - Volumes are new in each run, even external ones.
+//! - A bind mount never changes your machine. Its files and all secrets belong to the service's user, and all users can
+//!   read them.
+//! - Seedfast leaves an unquoted date as it is, reads the default in `${A:-{x}}` as `{x}`, and lets the `env_file` of
+//!   an included project use that project's `.env`.
 
 mod keys;
 mod long_form;

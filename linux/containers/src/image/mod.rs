@@ -6,6 +6,17 @@
 //!
 //! No name of an image ever becomes a path on the machine, and no link is created there. Names, links, owners and modes
 //! exist only in the index, so an entry cannot reach outside its image, and unpacking needs no privilege.
+//!
+//! # Names and limits
+//!
+//! `image` is a name, an archive, an OCI layout or a directory, and `shop.tar:web` selects one of several images in an
+//! archive. The tools inherit the user's environment, and only skopeo contacts a registry. In a layout `shop` that
+//! stores only the tag `v1`, the image is `shop:v1`. A name with `@sha256:` needs an archive that has kept that
+//! manifest, which `docker save` may not. The cache is `seedfast/images` in `$XDG_CACHE_HOME` or `~/.cache`.
+//!
+//! - An image has at most 32 GiB, 2 million entries and 500 layers, which may be compressed with gzip or zstd. A node
+//!   cannot be saved as an image.
+//! - An image's devices and extended attributes, including file capabilities, are left out.
 
 mod archive;
 mod cache;

@@ -72,7 +72,7 @@ calls! { |kernel, _|
         Ok(_) | Err(Errno(EINVAL)) if sets == 0 => Ok(0),
         header => kernel.family().put_capabilities(header?, sets),
     };
-    /// Only [root](images.md#users) has capabilities. Like its ids, they belong to the whole process.
+    /// Only [root](compose.md#container-images) has capabilities. Like its ids, they belong to the whole process.
     SYS_capset(header: Address, sets: Address) => match kernel.family().capability_header(header)? {
         (process, words) if process == kernel.caller.process.id() => kernel.caller.set_capabilities(words, sets),
         _ => Err(Errno(EPERM)),

@@ -1,4 +1,8 @@
 //! CPython, with pytest and `unittest`.
+//!
+//! Seedfast supplies missing bytecode to CPython 3.7 or newer, so no `__pycache__` appears. An embedded interpreter
+//! gets none. `env.SEEDFAST_BYTECODE = "0"` turns that off, for an import hook that needs the source. With
+//! `SEEDFAST_LOG_STARTS=1`, `seedfast` shows how each program started.
 
 mod bytecode;
 pub(crate) mod errors;

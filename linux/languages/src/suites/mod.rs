@@ -1,6 +1,47 @@
 //! Recognises runners when they start, whatever has started them, and makes them list their tests or run one.
 //!
 //! Interpreters get a hook through their variables. A test binary gets other arguments.
+//!
+//! # Supported runners
+//!
+//! If a command starts several runners, the suite may end after the first. Jest 26 needs
+//! `--testRunner=jest-circus/runner`. Older versions of Jest, and AVA before 4, need JUnit XML.
+//!
+//! | `runner` | tried with | name of a test | done once, in the boot |
+//! |---|---|---|---|
+//! | `pytest` | 9.2 | `test_shop.py::test_pay[2]` | imports, common session fixtures, the servers of pytest-postgresql and pytest-redis |
+//! | `unittest` | Python 3.11, Django 5.2 | `test_shop.Shop.test_pay` | imports, Django's test databases |
+//! | `jest` | 30 | `shop.test.js > shop > pays` | global setup, transforms |
+//! | `vitest` | 2.1, 3.2, 4.1, 5.1 | likewise | global setup, transforms |
+//! | `mocha` | 2.3, 10, 11, 12 | likewise | global setup, loading files |
+//! | `ava` | 4, 5, 6, 8 | likewise | starting a worker |
+//! | `tape` | 4, 5 | likewise | loading files |
+//! | `node` | 20, 26 | likewise | |
+//! | `go` | 1.26 | `store/redis::TestPay` | |
+//! | `cargo` | 1.95, 1.100 | `shop::orders::pays` | |
+//!
+//! `go test` and `cargo test` compile **on your machine**, and run build scripts there. They get the suite's variables
+//! `GO*`, `CGO_*`, `CARGO_*`, `RUST*` and `SQLX_OFFLINE`. The `go` or `cargo` command may follow `cd DIRECTORY &&`, but
+//! cannot contain `$(..)` or `+toolchain`. A bundle never starts a compiler, so if its binaries are missing, use
+//! `seedfast replay cluster.toml BUNDLE`. List paths that are compiled into a test, such as `CARGO_MANIFEST_DIR`, in
+//! `machine_paths`.
+//!
+//! Any other runner has to write JUnit XML, in UTF-8, UTF-16 or Latin-1. Such a runner starts anew for each test and
+//! keeps its timeouts, so tests that hang without faults have to be deselected. In `select`, `{class}` and `{test}` are
+//! the `classname` and `name` of a `testcase`, and `{method}` is that name without parameters.
+//!
+//! # Limits of each runner
+//!
+//! - **Go:** subtests run with their test, so a Ginkgo suite is one test. testify's methods are separate tests if the
+//!   function that runs them has `Suite` in its name.
+//! - **Rust:** doctests do not run.
+//! - **pytest:** pytest-benchmark runs each function once, and pytest-redis uses TCP.
+//! - **Jest and Vitest:** a file that several projects share runs in only one. ts-jest checks types in each run unless
+//!   `isolatedModules` is set.
+//! - **Vitest:** a test's own timeout stays on, the setting `runner` is replaced, and a mock may keep a later file from
+//!   loading.
+//! - **Mocha and AVA:** `after` hooks do not run.
+//! - **tape:** a file that cannot be loaded stops the whole suite.
 
 pub mod compiled;
 pub mod failed_tests;

@@ -2,6 +2,12 @@
 //!
 //! Such a run has no twin. So the test is explored, and the failure gets the [verdict](super::judge) of the single faults
 //! after which the test fails alike. If there are none, it is reported.
+//!
+//! A socket error is accepted, and a hang or a crash is always a finding. If a library raised the error, or a long
+//! outage also causes it, the failure is the item `outage`. A failure that also occurs without faults is a finding.
+//!
+//! A test can need up to 1,000 control runs. If they would exceed `--for` by more than a quarter, the failure stays
+//! unjudged, and you get the warning `no-controls`. `replay`, `shrink` and `why` make no control runs.
 
 use super::blame::restate;
 use super::comparison::{ControlRunner, RunComparison};

@@ -3,6 +3,56 @@
 //! A caller cannot tell a lost request from a lost reply; only the server's state differs. So each run has a *twin*, with
 //! the same fault on the other side of the request's effect. The table compares a run with its twin, and with the test's
 //! repeat on what survived. It reads classes, places and traffic, and never a message.
+//!
+//! Twins are not compared if their callers have read different replies, which can happen with several requests in
+//! flight.
+//!
+//! # Findings
+//!
+//! A fault is a finding if:
+//!
+//! - the test hangs or crashes (except for the items below), a server exits, or a judge fails;
+//! - the test fails while its twin passes or fails elsewhere;
+//! - the result is wrong after a retry that follows a broken connection, or because a write was sent again after a
+//!   timeout;
+//! - an assertion is false after a retry that follows a killed server, if that server has kept its data or no reply
+//!   shows a loss. Under `junit`, the `type` of the failure has to name an assertion; or
+//! - the test fails when it is repeated after the fault.
+//!
+//! Otherwise the fault is handled if the test passes, if the caller never reads the lost reply, or if the error reaches
+//! the test: as a status 5xx, as the driver's error, or as an error that names the driver's as its cause.
+//!
+//! # Items to review
+//!
+//! One item collects the runs in which the same type of fault caused the same error at the same line. The pattern that
+//! marks an item as known contains that line, so paste it again when the line moves. To cover all faults and lines, cut
+//! the pattern off before `; fault:`.
+//!
+//! | item | what happened |
+//! |---|---|
+//! | swallowed error | both twins fail after the call has returned something, such as `None` or status 401 |
+//! | replaced error | your code raises another error without a cause, such as `queue.Empty` or a `TypeError` in a handler |
+//! | unknown error | both twins fail, and the runner does not report the error's origin: Go, Rust, and JUnit XML without an `error` that has a stack |
+//! | no timeout | the caller waits for a held reply |
+//! | uncaught error | your code does not catch an error, but the runner does. If that leaves an HTTP request unanswered, it is a finding |
+//! | failed start | a runner that reports through JUnit XML exits with an error and writes no report, and the request precedes the first one whose loss fails a test. The runner may have been loading the application, or have crashed in its first test |
+//! | ignored status | the test continues after a status 5xx, and the twins then differ |
+//! | timing | the test also fails if the reply is merely delayed for as long as the caller waits before a retry, so it may be measuring time |
+//! | sent by a test | the test has called the database's driver itself, or hangs at its own request |
+//! | leftover | the test fails when it runs again, but its own fixtures or skipped cleanup, its assertion within a callback, or a server that has lost its data may be the cause |
+//! | no verdict, missed | the test is skipped, meets its runner's timeout or polls too often; or the run ends before the fault |
+//!
+//! # Recovery
+//!
+//! After each fault, the test runs again on the same servers, provided that it can pass twice without faults. It is
+//! tried after 0.5 s, after 15 s and after `hang_after`, until it passes. If polling workers make the last wait slow to
+//! simulate, lower `hang_after` to your longest lease.
+//!
+//! After a server was killed, the test has to pass again only if that server has kept its data. Seedfast assumes so if
+//! the restarted server reads a journal or a database that it had opened for writing. A server that buffers writes in
+//! its own memory can therefore cause a finding.
+//!
+//! Under Python and Node, the test is repeated in the same process. Other runners have to start anew.
 
 use super::comparison::RunComparison;
 use seedfast_campaign::user_error::UserError;

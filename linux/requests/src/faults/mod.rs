@@ -6,6 +6,43 @@
 //! ```
 //! A cluster without a suite counts as one test, of which its own judges give the verdict. [`again`] repeats a part of
 //! an exploration after the code has changed. `docs/simulating/existing-tests.md` describes all this for users.
+//!
+//! # Requests and samples
+//!
+//! A request is what a decoder finds on a TCP connection. A pipeline that is sent in one write is one request, and so
+//! is a transaction of Redis. In TLS and unknown protocols, a request is what the caller writes between two reads. The
+//! requests of fixtures get no faults, provided that the runner reports when the test itself begins.
+//!
+//! - A sample stops very long tests, unless `--test` selects them. Each is the warning `left-out`, because it may never
+//!   end; deselect or accept a benchmark. The bound is about twelve requests for each second of `--for`, and at least
+//!   1,500.
+//! - A repeated read is tried only four times, unless you pass `--no-skip`.
+//! - A test that takes twice the time of `--watchdog` is left out with a warning, or an error under `--shard`.
+//!
+//! Each run continues from a checkpoint before its request. Each job keeps at most 2 GiB of checkpoints, or a third of
+//! the memory per CPU if that is less. `SEEDFAST_CHECKPOINT_MIB` sets another bound, and 0 turns them off. Traces are
+//! the same either way.
+//!
+//! # Grouping
+//!
+//! Findings are grouped by the request, its key and the function that sends it. If the test does not recover, they are
+//! grouped by the lasting symptom instead, whichever request met the fault. The symptom is the class of the error and
+//! the place that raises it. All faults after which the runner of a suite exits are one finding, and so are those after
+//! which the same signal kills it. A known pattern that names a request and its function also accepts an exit there. If
+//! a failure has only become an item to review, or its test is skipped or deleted, `fixed` answers `UNDECIDED`.
+//!
+//! # Limits
+//!
+//! - Except in Python, a request to a server that the tests start themselves gets faults only if the test later waits
+//!   for a timer or another node.
+//! - The calling line is known for Python, JavaScript and executables with debug information, unless the driver sends
+//!   from its own thread or task. Without that line, Seedfast cannot distinguish the test's own requests from those of
+//!   your code.
+//! - Without testify, a report quotes a Go test's last message, even from `t.Log`.
+//! - Reading the clock takes 1 ns, so a test that needs distinct microseconds fails.
+//! - With an unknown error, twins differ only if one of them passes. A suite without `select` is judged by its first
+//!   failure.
+//! - If a test calls the application without a socket, a status 5xx is seen only in Django, Flask and Starlette.
 
 pub(crate) mod again;
 mod blame;

@@ -1,6 +1,57 @@
 //! Decodes the two byte streams of a connection into requests and their replies.
 //!
 //! A protocol is recognised by its first bytes. The streams may end anywhere, because a fault may have cut them.
+//!
+//! | protocol | example |
+//! |---|---|
+//! | HTTP/1; HTTP/2, with prior knowledge or after an upgrade | `POST /pay a=1 [Idempotency-Key: 7]  => 201 charged` |
+//! | gRPC | `gRPC /shop.Pay/Charge {1: "order-7", 2: 300}  => ABORTED: try again` |
+//! | RESP 2 and 3 | `MULTI; INCR a; GET b; EXEC  => [1, nil]` |
+//! | PostgreSQL, MySQL, MariaDB | `SELECT n FROM t WHERE day = '2026-03-01'  => 1 row: -7` |
+//! | a script of Redis, by its first comment or else its commands | `EVALSHA <GET, DEL> 1 lock 7  => 1` |
+//! | MongoDB, unless it uses snappy or zstd | `insert orders {documents: [{_id: 7}]}  => {n: 1}` |
+//! | AMQP 0-9-1 (RabbitMQ) | `basic.publish jobs, transient: order-7  => basic.ack tag 1` |
+//! | TLS, also after the upgrade of a database connection | one row for the connection: `TLS (encrypted: turn it off to see the requests)` |
+//! | any other, and MySQL with compression | the text of each write; of binary data, its size and readable parts |
+//!
+//! Headers, trailers and metadata stand in brackets, except the routine ones. Those whose name suggests a secret, or
+//! that HTTP/2 marks as sensitive, show `***`, as do such fields of documents.
+//!
+//! # gRPC
+//!
+//! There is no schema, so fields have numbers, and you must know their types:
+//!
+//! | type | appears as |
+//! |---|---|
+//! | a field with its default value | usually nothing |
+//! | a negative integer, or an unsigned one from 2^63 | both readings: `-3 (or 18446744073709551613)` |
+//! | `float`, `double`, `fixed32`, `fixed64` | the float and the signed integer, the likelier first: `12.5 (or 1095237632)` |
+//! | `sint32`, `sint64` | its zigzag code: 5 for -3, 6 for 3 |
+//! | `string`, `bytes`, a message, a packed array | a string if the bytes are text, else a message if they parse as one, else escaped bytes |
+//!
+//! # SQL
+//!
+//! Parameters stand in their statement. Binary values of these types are shown as text:
+//!
+//! | server | types |
+//! |---|---|
+//! | PostgreSQL | numbers, strings, `bytea`, JSON, `uuid`, dates, times, intervals, addresses, bits, geometry; arrays, records and ranges of these. A `timestamptz` is in UTC, and `money` in minor units |
+//! | MySQL, MariaDB | numbers, strings, blobs, JSON, dates, times and bits |
+//!
+//! Any other value, such as that of a PostgreSQL enum, reads `(unknown type 16390, bytes 'glad')`. So does a binary
+//! parameter whose type neither side states.
+//!
+//! # Limits
+//!
+//! | what | limit | beyond it |
+//! |---|---|---|
+//! | a value, statement, body or message | 16 KiB | `.. (cut)`. A row shortens it further, with `..` |
+//! | a body or message in gzip or deflate | 1 MiB, decompressed | its beginning, and `.. (cut: the gzip holds more than 1 MiB)` |
+//! | another coding | | `(47 bytes of br)` |
+//! | headers in HTTP/2, decompressed | 256 KiB in a message, 64 MiB in a connection | the connection is one row, `not decoded` |
+//! | what a node sends | 16 MiB | 256 bytes of each later write are kept, and a connection that loses bytes so is not decoded |
+//!
+//! Server push, gRPC-Web, WebSocket frames and the rows of a binary `COPY` are not decoded.
 
 mod amqp;
 mod compression;

@@ -1,4 +1,40 @@
 //! What a run shows about its programs and its faults, beside what the judges examined (`docs/simulating/evidence.md`).
+//!
+//! Without a history, a request counts as in flight until anything comes back on its socket, so messages that need no
+//! reply inflate the share.
+//!
+//! # When warnings are raised
+//!
+//! | `kind` | raised if |
+//! |---|---|
+//! | `no-connection` | in every seed, a program tried a port that never accepted it, or a client or test reached no other node |
+//! | `no-requests` | servers listened, and no client ever used the network, unless the servers load each other while a client waits for at least a second, or a judge watches; or no test of a suite sent a request over TCP |
+//! | `http-errors` | every response of plain HTTP that a client read had a status from 400 on |
+//! | `short-clients` | in over a third of the seeds, the clients were at work for less than 2 % of `faults_for` |
+//! | `never-struck`, `no-holder`, `no-quiet` | respectively: a rule injected nothing, no node ever held a role, or a `between_faults` judge never got a quiet stretch |
+//! | `idle-faults` | no fault can be injected: there is no server, no link or no time for them, `disk_damage` has fewer than three servers, or a protocol's limits allow no crash or no lost disk |
+//! | `exception` | an exception that no failed call explains ended a process or a thread; or a program logged one of a type such as `KeyError` or `NullPointerException` |
+//! | `failed-exit` | a client or an audit failed, or a server failed before the first fault, although no failed call or HTTP status points to a fault |
+//! | `never-succeeded` | an action or a test command succeeded in no seed |
+//! | `failed-setup` | a `setup` never succeeded, or failed before the first fault and did not succeed later in that run |
+//! | `missing-command` | a shell did not find a command |
+//! | `left-out` | a test of a suite does not pass alone and without faults. Under `explore`, where a failure is a finding: a test has no verdict, or most tests are skipped or left out |
+//! | `second-runner`, `nothing-decided` | the command of a suite starts a second runner; every fault at a request is to review |
+//! | `no-controls` | a test failed under `run`, and its control runs did not fit in `--for` |
+//! | `undecided` | in over a fifth of its runs, the test of a suite polled too often, skipped itself or met its runner's timeout |
+//! | `hidden-failure`, `no-tests` | a runner reported a failed test or none at all, and its program succeeded |
+//! | `buffered` | a line that a judge selects stayed in an output buffer |
+//! | `untested-volume` | a power loss spared data in a shared volume |
+//! | `no-output` | the programs that a judge watches printed nothing |
+//! | `no-match`, `near-match` | a judge with a key matched no line; a `never` nearly matched one |
+//! | `long-key`, `not-a-number`, `no-comparison` | a key includes a time or further fields; a line lacks its number; no two lines were compared |
+//! | `no-operations`, `empty-reads`, `unchecked` | in a history no operation succeeded, every read was empty, or the model had nothing to check, as in a bank without a visible transfer |
+//! | `no-model`, `incomplete-history` | no model judges a history; a history with unreadable lines has an anomaly |
+//! | `stray-output`, `no-successful-F`, `operations-discarded` | an adapter printed other lines, never completed the function F, or was too slow |
+//! | `no-final-write` | an adapter that had written could not write after the faults |
+//! | `redirected-assertions` | a program's `env` sends its Antithesis assertions to a file that is not judged |
+//!
+//! A client's failed assertion is excused if it follows an HTTP status 5xx under faults.
 
 mod connections;
 mod excused;

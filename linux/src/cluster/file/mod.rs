@@ -1,5 +1,46 @@
 //! Reads a cluster file (`docs/simulating/executables.md`). Each key calls a method of [`Cluster`], so that a file can
 //! describe nothing that a test cannot.
+//!
+//! # Files and variables
+//!
+//! A command's first word, such as `./client.py`, is available on the node without `files`. If `files` lists a
+//! directory or a pattern, caches such as `__pycache__` and Seedfast's own output are left out, because they would
+//! change the run of a seed. Patterns and `"."` also leave out `.git` and editors' backups. A mounted environment, such
+//! as a venv, contains absolute paths, so traces may differ in another checkout.
+//!
+//! A node can read the machine's `/usr`, `/bin`, `/sbin`, `/lib` and `/lib64`. Symbolic links from `/usr` to
+//! world-readable files in subdirectories of `/etc` do work, except into `ssl` and `pki`.
+//!
+//! Seedfast sets `PATH`, `HOME`, `HOSTNAME`, `PYTHONUNBUFFERED` and `SEEDFAST_INSTANCE`, and `TZ=UTC` on a node without
+//! an image. In `env`, `PATH` can contain `$PATH`. Standard input is empty. If an id must not be 0, `1{instance}` gives
+//! 10, 11 and 12. The flag `--node` counts hosts from 0 in the order of the file, servers first.
+//!
+//! # Starts and restarts
+//!
+//! Unless `settle` is set, slow clients get extra time, provided that they are at most ten minutes late in a run
+//! without faults.
+//!
+//! Without `restart`, a server that has failed restarts within a second. An exit with status 0 counts as a failure if
+//! it follows a disk error or the loss of another server. With `restart`, the delay doubles from 0.1 s to 3.2 s, and a
+//! crash loop takes seven failures instead of five. Failures while another server is down count only in the last 10 s
+//! of `settle`, or if both wait for each other. A one-shot program gets no faults, and judges do not see the output of
+//! a health check.
+//!
+//! Before a start, Seedfast removes pid files that a crash has left empty or torn. Without an image, a stop signal also
+//! reaches the commands of a wrapping shell, so you need no `exec`.
+//!
+//! - Before a run, Seedfast checks only that the first program of each command exists.
+//! - A server starts even if its `setup` fails, which raises a warning unless a fault explains it. Without `boot_once`,
+//!   a fault may interrupt a slow `setup`.
+//!
+//! # Parameters
+//!
+//! A shell's `${NAME}` is left unchanged, and cluster files cannot include each other. The values of `--set` are part
+//! of the scenario's name, so bundles, `--resume` and printed commands keep them. `replay --redact` removes them.
+//! `fixed BUNDLE --set old=1.5` tries a failure with another value.
+//!
+//! A secret, such as `--set api_token="$API_TOKEN"`, is stored as `<redacted>` with three digits of its hash, so pass
+//! it to each command. Printed commands take it from the shell variable with its name in capitals.
 
 mod commands;
 mod compose;

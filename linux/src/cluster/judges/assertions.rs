@@ -1,4 +1,11 @@
 //! Judges the assertions of the Antithesis SDKs in one run.
+//!
+//! A `sometimes`, `reachable` or `always` that was true in no seed is the warning `never-true`. For code that never
+//! ran, the warning needs an SDK that declares its assertions at the start, as those for Rust and C++ do. Guidance and
+//! custom events are ignored.
+//!
+//! Seedfast sets `ANTITHESIS_SDK_LOCAL_OUTPUT` for the SDKs, and `ANTITHESIS_OUTPUT_DIR`, where a script can append to
+//! `sdk.jsonl`; an empty value in `env` removes the latter.
 
 use crate::cluster::Cluster;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterProgress, antithesis};

@@ -1,4 +1,8 @@
 //! Judges that are programs. Each is a node that runs [`once`](Cluster::once), so that it replays like any other.
+//!
+//! A judge is simulated too, so `settle` and `spin_limit` apply to it. In a cluster without clients, it starts after
+//! `settle` and has a minute to finish. With such a judge, a history in JSON may use functions (`f`) of your own.
+//! Seedfast then checks only the operations on registers and lists, unless you name a `model`.
 
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;

@@ -1,4 +1,13 @@
 //! The judges that read what the programs of one run print.
+//!
+//! Judges read lines without colours. `per = "start"` compares only the lines of one start. `never_decreases` reads the
+//! key's first word as a number, such as `-1.5` or `0x1f`, or as a sequence of numbers, such as `17-0`. Patterns have
+//! the syntax of the crate `regex-lite`, without look-around, and `\w` is ASCII. In a run with faults, `has` and
+//! `at_end` wait for a missing line until `settle` is over.
+//!
+//! A selected line that is still buffered at the end of a run raises the warning `buffered`, and so does a forbidden
+//! one that is lost with its process. Seedfast reads the buffers of glibc, and those of Perl and Ruby if they use
+//! glibc's `malloc`.
 
 use crate::cluster::Cluster;
 use crate::cluster::judges::assertions::AssertionJudge;

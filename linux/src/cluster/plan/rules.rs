@@ -1,4 +1,21 @@
 //! Steers the faults of a cluster (`docs/simulating/steering.md`), and connects its rules to a run.
+//!
+//! A rule with `on`, `at`, `when`, `when_file` or `file` adds to the drawn faults. In a rule with `on`, `at`, `when`,
+//! `when_file` or `lasts`, `crashes` means only `kill`, `power_losses` only `power_loss`, and `pauses` only `pause`.
+//!
+//! A spared server still shares the network, and its threads are still preempted. A role can also belong to the host
+//! whose name a `pattern` captures. A node loses its roles when its program ends, and a fault waits until the role has
+//! a holder.
+//!
+//! Unless it has `at`, a rule with `when_file` first lets up to 12 changes pass, so that seeds hit different steps.
+//! Stores to a mapped file do not count. Among three or more servers, `damage` and `truncation` affect only a minority.
+//!
+//! `reset` draws a lost request, a lost reply or an immediate reset. It is always immediate if the rule names a moment.
+//! Without `at` or `when`, a rule first lets up to 15 requests pass, so that it does not always hit the first of a
+//! transaction. If no connection is open, an immediate reset waits for the next request. Connections within a node are
+//! reset only in a client or test that `on` names. Seeds also draw resets without a rule, unless `without` names
+//! `resets`. `spare` does not accept that name. Naming `messages`, `partitions` or `crashes` in either key also turns
+//! resets off, because such a program may rely on connections that never break.
 
 use crate::cluster::Cluster;
 use crate::cluster::plan::crashes::kernel_fault;

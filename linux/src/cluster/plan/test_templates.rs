@@ -1,4 +1,18 @@
 //! Finds the Antithesis test templates of a cluster's servers, and draws which of their commands a seed runs, and when.
+//!
+//! | prefix | runs |
+//! |---|---|
+//! | `first_` | one of them, in the boot: when the servers are ready, and after `setup_complete` if a program reports that within 30 s |
+//! | `parallel_driver_`, `serial_driver_` | 4 to 32 times during the faults: up to eight parallel ones together, or a serial one alone |
+//! | `singleton_driver_` | once, as the only driver of its seed |
+//! | `anytime_` | up to eight times, beside any driver |
+//! | `eventually_`, `finally_` | one of them after the heal. The former kills the drivers; the latter runs if all have ended by themselves |
+//!
+//! Seedfast changes the template or its `first_` command every four seeds. A server with drivers and without `ready`
+//! counts as a client for faults, if there are other servers.
+//!
+//! `$ANTITHESIS_STOP_FAULTS 5` ends all faults, and drops those of the next five seconds. Actions still happen. In a
+//! cluster with templates, the variable is set on nodes that have `/bin/sh`.
 
 use crate::cluster::plan::nanos;
 use crate::cluster::spec::operators::action_at;

@@ -1,4 +1,20 @@
 //! Turns a container image into the root and the default settings of a program.
+//!
+//! `entrypoint = []` removes the image's entry point, and `setup`, `audit` and health checks run without it.
+//! `machine_paths` appear only where the image has nothing. A bundle stores only the hashes of the files in `mounts`.
+//!
+//! Process 1 adopts orphans. A server that does not handle its stop signal runs on, and is killed after its
+//! `stop_grace_period`. Below an init, the program has the id 7. `abort` in process 1 is reported as an abort, where
+//! Linux ends it with `SIGSEGV`.
+//!
+//! A health check runs until it first succeeds. If it has failed as often as its `retries` allow, and another server
+//! waits for this one to be ready, the boot fails. If no server waits, the check continues, and tests wait for it for
+//! up to two more minutes.
+//!
+//! Root can change owners and drop to another user, with `gosu`, `setpriv`, `su` or `chroot --userspec=USER /`. It has
+//! Docker's default capabilities, except `MKNOD`, `NET_RAW`, `SETFCAP` and `AUDIT_WRITE`. Permissions apply to files
+//! and signals. System V objects and `/dev/stdout` are open to all users, and `/proc/net` shows the user who reads it
+//! as the owner of every socket.
 
 use crate::HealthCheck;
 use crate::cluster::spec::container::ProgramImage;

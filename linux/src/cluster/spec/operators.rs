@@ -1,4 +1,13 @@
 //! The actions of operators: commands on a node, stops, starts and upgrades. Rules order them, as they do faults.
+//!
+//! With `at` and without `lasts`, a server that gets `stop` stays down until a `start`. In a `restart`, the next server
+//! waits until this one is ready, at most for the sum of the grace period, the warm-up and 10 s. `wipe` happens once
+//! unless `at_most` allows more, and `setup` runs again on the new disk. The command of an action may fail.
+//!
+//! `{ action = "upgrade", on = "db" }` upgrades every instance of `db`. `stop`, `start` and `restart` also apply to
+//! every instance if the rule has `at`. With `every`, or with a role in `on`, each action applies to one host.
+//! `at = "end"` means after the clients have ended. The final read, `after_heal` and audits then wait until the servers
+//! are ready again. Pending actions alone do not prolong a run after its last client.
 
 use crate::cluster::plan::nanos;
 use crate::cluster::plan::test_templates::TestCatalogue;

@@ -1,4 +1,66 @@
 //! Decides which mounts of a cluster show the same files, and what those volumes begin with.
+//!
+//! | cluster file | shares |
+//! |---|---|
+//! | `{ volume = "NAME" }` | a volume that begins with what the first image has at that path. As in Docker, a service comes after those on which it depends |
+//! | `{ volume = "NAME", empty = true }` | the same, without this image's files (`nocopy`) |
+//! | `{ from = "src", shared = true }` | a file or directory of the machine, which itself never changes. With `empty = true` it need not exist |
+//! | `volumes_from = ["web:ro"]` | all volumes and mounts of another program's first instance, including those of its image |
+//!
+//! A test mounts a volume of a Compose file by its `name`, or else by its key. A missing subpath is created. Mounts of
+//! nested paths, such as `.` and `./uploads`, share their files. A volume with only one mount stays on its node's disk,
+//! and so do `files`, secrets and further mounts below a shared one.
+//!
+//! # Faults
+//!
+//! If all nodes but one mount a volume `read_only` (`:ro` in Compose), the volume is on that writer's disk. It meets
+//! the writer's disk errors, and loses unsynced data when the writer loses power. Its readers then lose power too, as
+//! on one host. Damage and `wipe` do not reach it. Programs that run outside the faults, such as `after_boot` and
+//! `after_heal`, may write as well; their changes are durable at once.
+//!
+//! A volume with several writers is on no disk, so every completed write stays, synced or not. The same holds if a
+//! reader cannot lose power, because it is a test under the faults or is spared. A power loss of a node that has
+//! changed files there raises the warning `untested-volume`.
+//!
+//! A node that is killed or loses power releases its locks, and a paused node keeps them. Partitions have no effect.
+//!
+//! # What nodes share
+//!
+//! Each change is visible to all nodes at once. File locks, inotify, Unix stream and `SOCK_SEQPACKET` sockets and
+//! shared mappings work between nodes, so SQLite's WAL mode does too. A process on another node has the id 0.
+//!
+//! FIFOs, Unix datagrams, passed descriptors and futexes in a mapped file work only within a node. Between nodes, they
+//! fail the run as `unsupported`.
+//!
+//! Files from the machine, and the root of a volume that no image fills, belong to each node's own user until a
+//! `chown`. New files belong to their creator, so services with different users need the permissions that they need
+//! under Docker.
+//!
+//! All shared volumes together have the cluster's `disk_size`, and count towards the `max_file_data` of each node that
+//! mounts one.
+//!
+//! # Data directories in a project
+//!
+//! If one service binds `.:/app` and another `./pg:/var/lib/postgresql/data`, the database keeps that directory on its
+//! own disk, so that power losses test it. This applies to a writable bind mount of a Compose file if:
+//!
+//! - its target is a `VOLUME` of the image, lies in `/var/lib`, or is called `data`; and
+//! - it overlaps only with mounts of the Compose file's directory, or of one above, which show it at another path.
+//!
+//! Those mounts keep showing the files of the machine, and creating a file in `/app/pg` fails the run as `unsupported`.
+//! To share the directory instead:
+//!
+//! ```toml
+//! server.db.mounts."/var/lib/postgresql/data" = { from = "pg", shared = true }
+//! ```
+//!
+//! # Devices
+//!
+//! Each mount has its own `st_dev`, and so does `/data` on a node without an image. If a mount is shared, is a `tmpfs`
+//! or comes from a Compose file, a rename or link across it fails with `EXDEV`, and removing its mount point with
+//! `EBUSY`.
+//!
+//! A mount of `/dev/null` hides a file. `/dev/zero`, `/dev/full`, `/dev/random` and `/dev/urandom` can be mounted too.
 
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::settings::container::{MountSource, NodeMount, SharedMount, VolumeOrigin, VolumeWriter};

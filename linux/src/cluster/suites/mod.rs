@@ -1,8 +1,12 @@
-//! Suites: the tests that a project already has, one in each run (`docs/simulating/suites.md`).
+//! Suites: the tests that a project already has, one in each run (`docs/simulating/existing-tests.md`).
 //!
 //! ```text
 //! boot: the command starts, and its runner lists the tests | checkpoint | the plan selects a test ─► verdict
 //! ```
+//!
+//! The boot has to fit in `--watchdog`. The image of a suite, if it has one, must contain `/bin/sh`. A test that fails
+//! alone and without faults is a finding of `explore` and a warning of `run`, and gets no faults. A test that polls far
+//! more often than usual is stopped before `hang_after`, and counts as undecided.
 
 mod aliases;
 mod baselines;

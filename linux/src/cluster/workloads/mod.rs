@@ -1,4 +1,34 @@
 //! Ready workloads: clients that are only adapters, whose operations the seed draws (`docs/simulating/workloads.md`).
+//!
+//! # Operations
+//!
+//! Written values are below 2^31 and in no order. None is written twice, except for amounts. `null` can stand for an
+//! empty array, and an `error` in a result is optional.
+//!
+//! - With `cas_from_null = true`, a `cas` can also be `[null,8]`, which creates the register as `SET NX` does.
+//! - Some holders of a lock stall for up to half of `faults_for`, so choose a much shorter lease. Only the tokens are
+//!   judged.
+//! - A bank does not notice a transfer that is lost as a whole. `counter` and `list-append` find such losses.
+//! - Each `poll` before the final read continues from the adapter's last offset, so an open watch can serve it.
+//!
+//! The default model of a set is `set-full`. The causal models of a `register` take each adapter as a session, so it
+//! has to stay with one server or carry a token.
+//!
+//! # A run
+//!
+//! Each attempt at `setup` gets at least 10 s. If an adapter falls behind, it gets a quarter of `settle` to catch up,
+//! and its remaining operations are dropped. The final write and the final read are retried until `settle` is over,
+//! with a `timeout` that grows up to eightfold. A queue or stream counts as drained after three empty results in a row.
+//! Locks and identifiers have no final read. A missing write is a violation of `durability` after six repetitions of
+//! the final read.
+//!
+//! A read-only replica or a demoted primary may rightly refuse the final write. A refusal is therefore accepted if
+//! another adapter's write has succeeded. It is still a violation if the two adapters had been writing in turns,
+//! because then both servers are meant to accept writes. If the refused adapter had written before, you get the warning
+//! `no-final-write`. With queues, locks and identifiers, the final write of every adapter has to succeed.
+//!
+//! In a shrunk case, `operations-drawn.jobs 57` with `operations-kept.jobs 3` means that only operations 55 to 57
+//! remain.
 
 mod adapter;
 mod driver;

@@ -3,6 +3,16 @@
 //! [`story`] selects what the programs did, [`threads`] shows where they wait, and [`faults`] finds what
 //! struck them. [`cut`] and [`debugger`] stop a run at a chosen moment, and [`inputs`] notices what changes a run
 //! from outside.
+//!
+//! # Limits
+//!
+//! Of more than seven faults, a report lists the six likeliest causes. That is a guess, which only shrinking confirms.
+//! A protocol's timeline leaves out the levels DEBUG and TRACE of `tracing` and `log`. Each node keeps its last 200,000
+//! events. Writes through `io_uring` or a mapping are not listed, and a protocol's values are cut after 400 characters.
+//!
+//! Stacks end at generated code and signal handlers, and separate debug files are not read. There are none for
+//! greenlets. Node's tasks come from a heap snapshot, which can take seconds and omits any function that awaits an
+//! unreachable promise.
 
 pub(crate) mod cut;
 pub(crate) mod debugger;

@@ -1,4 +1,9 @@
 //! `replay --files`: copies files out of the nodes, in a further run that has to give the same trace.
+//!
+//! A damaged sector shows only once the node has read it, and a cluster that does not boot gives no copy.
+//!
+//! The copy leaves out owners, set-id bits, special files, private files and unchanged files of your machine. Symbolic
+//! links are rewritten to stay within it.
 
 use super::{DIAGNOSIS_SLOWDOWN, explain, seconds};
 use crate::base::files::plain;

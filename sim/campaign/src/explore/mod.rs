@@ -5,6 +5,25 @@
 //! take the place of seeds in an ordinary campaign, with its workers, shards, saved state and reports, to which
 //! [`coverage`] adds what was covered. `docs/simulating/explore.md` describes it for users. Faults at [`requests`] are
 //! numbered in another way, and run in the same.
+//!
+//! A protocol can crash after each output that has an effect, and after each completed write. A program can crash
+//! before each call that changes a file, within each sync, and just before the heal, but not during an explicit
+//! `warm_up`.
+//!
+//! States are never compared, and a failing schedule is not extended. Only two equivalent cases are skipped: a power
+//! loss with nothing unsynced, and a timer that is due together with another. `--no-skip` tries those too.
+//!
+//! The highest complete k is `exploration.exhausted_bound` in JSON, and JUnit has the property `covered`.
+//!
+//! A bundle lists its deviations among the faults:
+//!
+//! | `kind` | fields | effect |
+//! |---|---|---|
+//! | `one-message` | `from`, `to`, `skip`, *`delay`* | lets `skip` messages of that link arrive, and delays or else loses the next |
+//! | `one-duplicate` | `from`, `to`, `skip`, `delay` | the same, but the next arrives, and again after the delay |
+//! | `early-timer` | `node`, `id` | fires that timer at once |
+//! | `crash-in-turn` | `node`, `skip`, `outputs`, `severity`, `downtime` | lets `skip` turns with outputs complete, and crashes after `outputs` outputs of the next. The severity is `process`, `power` or `tear` |
+//! | `crash-at-point`, at time 0 | `target`, `severity`, `point` | crashes a program at that point, counted through all its starts |
 
 mod arrivals;
 pub(crate) mod census;

@@ -1,4 +1,33 @@
 //! Formats the results of a campaign as one JSON object.
+//!
+//! What is absent is `null` or an empty list. Only tables of names, such as `evidence`, `faults` and `probes`, have
+//! keys that vary. Beside `exit_code` and `scenario`, the object of `run` has:
+//!
+//! | field | meaning |
+//! |---|---|
+//! | `failures` | seeds that failed |
+//! | `new_failures` | seeds and regressions with a new kind |
+//! | `known_failures` | seeds with only known kinds |
+//! | `unlisted` | seeds with a kind beyond the limit |
+//! | `signatures` | each `kind`, with its `seeds`, `bundle`, `known` reason and `known_line` |
+//! | `known` | each `reason` and `pattern`, with its matching `seeds` and `regressions` |
+//! | `regressions` | each `file` with its `result`: `held`, `failed`, `known`, `stale` or `skipped`. `unconfirmed` explains a replay that could not run |
+//! | `seeds`, `first_seed` | how many seeds ran, and the first of them |
+//! | `failed` | examples of failed seeds, each with `seed`, `invariant`, `kind`, `what`, `at`, `event`, `trace_hash`, `bundle` and the command `replay` |
+//! | `shrunk` | each shrunk failure, with its `kind`, `faults` and `bundle` |
+//! | `canaries`, `rules`, `not_tested` | the judge that caught each canary, the checks of each rule, and what a pass leaves out |
+//! | `mismatches`, `stuck`, `interrupted` | runs that differed, the seed that did not end, and the signal that ended the campaign |
+//! | `refused`, `refusals` | the seeds that were refused, and the reason for each scenario |
+//!
+//! `--json` has `evidence` by subject, and `warnings`, each with `scenario`, `subject`, `kind`, `what`, `remedy`,
+//! `example`, `seed`, `allow_line`, and `strict`, which is true if it counts. Its `notes` fail no campaign, and have
+//! `subject`, `text`, `seed` and `counts`.
+//!
+//! In JSON, `exploration.requests` has the counts of `tests`, `requests` and `shapes` (distinct pairs of a command and
+//! its key, table or path), the tests `left_out`, the `outcomes`, and `groups` with a sentence, the tests and a
+//! timeline (`story`) each. `verdicts` divides the outcomes further. The list `review` has the `kind`, `what`,
+//! `details`, `runs`, `replay`, `advice`, `known` and `known_line` of each item. In JUnit, an item is a failed case, or
+//! a skipped one if it is known.
 
 use crate::base::hint::ReplayHint;
 use crate::base::seeds::SeedRange;

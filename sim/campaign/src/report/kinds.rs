@@ -1,4 +1,26 @@
 //! Lists the kinds of a campaign as new, known, and known but not seen, and words the line that makes a kind known.
+//!
+//! Network errors become `ConnectionError` or `TimeoutError` in every language. A panic of Rust has the path of its
+//! file within the workspace, or else within its crate. A `known` pattern or an intended panic with only the name of
+//! the file matches it in every folder. Related anomalies share a kind, such as `stale or lost` for registers and
+//! `anti-dependency cycle` for transactions.
+//!
+//! Seedfast finds failed tests in the last 256 KiB of the output of pytest, `unittest`, Go, Jest, Vitest, Node, cargo
+//! and TAP. Each kind gets a bundle. `shrink`, `why` and `fixed` count only failures of their bundle's kind, but save
+//! up to eight others that they meet.
+//!
+//! A run with both a known and a new failure counts as new. Nondeterminism and a seed that does not end can never be
+//! known. `replay` of a known failure exits with 1, and in JUnit it is a skipped case.
+//!
+//! # Limits
+//!
+//! - A campaign lists 100 new and 100 known kinds for each scenario, and shrinks 20. Further new kinds still fail it.
+//! - A run ends at its first crash, failed test program or forbidden line, which hides later failures.
+//! - Rust's own panics are identified by their column, which an edit can change. The path names a crate outside the
+//!   workspace only if that comes from a registry.
+//! - `pytest --tb=no`, Go, cargo and Node's reporter `spec` name no file.
+//! - A hang names no function of a shell script, a Rust task, or a program without debug information.
+//! - The kind of a bundle from 0.1.3 or earlier covers every failure of the same `[test]` table, judge or panic.
 
 use super::conclusion::Conclusion;
 use crate::base::secrets;

@@ -1,4 +1,12 @@
 //! Decides which warnings make a result `DOUBTFUL`.
+//!
+//! Warnings describe the whole campaign: one seed without a completed operation is normal, but a campaign without one
+//! is not. So two groups count later:
+//!
+//! - A small campaign can have `never-struck`, `no-holder`, `no-quiet`, `no-changes`, `no-lies`, `never-succeeded` and
+//!   `never-true` by chance, and `idle-faults` of a protocol's limits. They count with `--strict` or `strict = true`,
+//!   and when `merge` has all shards.
+//! - A shard also leaves to `merge` the warnings that other shards can refute, such as `no-match` and `short-clients`.
 
 use super::canaries::NO_CATCH;
 use crate::run::known::TO_REVIEW;

@@ -1,4 +1,27 @@
 //! A failure as a small file to commit. Unlike a bundle, it has nothing of the programs or of the build.
+//!
+//! For a protocol, the file says how many related runs of each sort to try:
+//!
+//! | key in `[search.runs]` | its runs have |
+//! |---|---|
+//! | `shrunk`, `unshrunk` | one of the two plans |
+//! | `stretched` | the shrunk faults, with more time and the whole workload |
+//! | `similar` | fresh seeds with the same types of faults |
+//!
+//! If the unshrunk plan has a type of fault that you have since turned off, the plan that its seed draws now takes its
+//! place.
+//!
+//! `keep` plans at most 20 million events, so it catches a very rare bug less reliably. You can raise the numbers in
+//! the file, and keeping the case again never lowers them. If the bug is already fixed, `keep` uses the rates in the
+//! bundle.
+//!
+//! If the warm-up changes under a script or a rule with `at`, the failure has to be kept again. Faults that the cluster
+//! no longer draws are still injected until the file is deleted.
+//!
+//! Regressions run outside the time of `--for`. If one fails, the seeds run only with `--keep-going`. A damaged
+//! regression file is an error. A protocol's program only warns if the file belongs to another scenario or test. In a
+//! sharded campaign, one shard tries each file. Replaying one seed with `SEEDFAST_SEED` skips the regressions.
+//! `explore` tries them only when it injects faults at requests.
 
 use crate::base::encoding::decode;
 use crate::base::old_program::{self, UPGRADE_FROM};

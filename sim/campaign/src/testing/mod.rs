@@ -23,6 +23,20 @@
 //! All files are written to `seedfast/PACKAGE/TEST/` in cargo's target directory.
 //! A test first tries the regressions in `seedfast-regressions/TEST/` of its package, and those that a program has kept for
 //! its scenario.
+//!
+//! By default a test runs 100 seeds on all CPUs, runs 10 % of them twice, and shrinks a failure for 10 s.
+//!
+//! A command in `SEEDFAST` outranks the other variables, and fails the test unless its exit code is 0. It has all its
+//! flags but `--set`. Only `play` needs the feature `cli`.
+//!
+//! - The scenario's name can be left out. For `fixed` and `keep`, a seed stands for the bundle that the test saved for
+//!   it.
+//! - The test's arguments are the defaults, and files go to its directory. Relative paths begin where cargo was
+//!   started.
+//! - The object of `--json` is one line among those of the test runner. Signals are left alone.
+//! - A command that a report prints repeats the flags of the `cargo test` that ran, such as `--workspace`, so it
+//!   compiles nothing again. Variables such as `RUSTFLAGS` have to be the same too. Without `/proc`, it names the
+//!   package instead, and paths begin there.
 
 mod cargo;
 mod commands;

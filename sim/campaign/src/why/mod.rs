@@ -2,6 +2,11 @@
 //!
 //! The [`search`] replays the run to a time, draws everything after it anew, and counts how often the failure stays.
 //! The [`curve`] finds where that share rises, and the [`answer`] lists what happened there.
+//!
+//! A branch draws new faults, latencies, thread orders and entropy. It keeps the plan's settings, the messages in
+//! flight, and random generators that are already seeded. A seed with triggers keeps its whole plan, since those draw
+//! their faults during the run. A window can also mark the last moment at which another fault could have prevented the
+//! failure.
 
 mod answer;
 mod curve;

@@ -2,6 +2,20 @@
 //!
 //! A line passes through `envelope`, which removes what a logger has added, `words` or the reader of JSON, and
 //! `assemble`, which pairs the entries for a [checker](crate::checkers).
+//!
+//! The `ID` of an operation is any word that no other pending operation of the node has. The key may be left out if
+//! there is only one object. A value is a number, a word, a quoted string, or `-` for none; `None`, `b'7'` and `{7, 8}`
+//! are understood too. After `[history]`, you can also print JSON in Jepsen's format, where `process` takes the place
+//! of `ID`.
+//!
+//! `watch - x` continues after the last offset of the previous `watch` with the same `ID`.
+//!
+//! Prefixes, the JSON or logfmt around the message, and trailing `name=value` fields are removed. If a logger appends
+//! anything else, such as `(main.py:7)`, the entries have to be printed as JSON.
+//!
+//! A malformed line that begins with `[history] ` is a violation. Behind a logger, it causes only the warning
+//! `unread-line`. The unread line may have been a write that would explain an anomaly, so anomalies then become
+//! warnings too, unless a judge names a `model`.
 
 mod assemble;
 mod envelope;

@@ -2,6 +2,104 @@
 //!
 //! A process crash loses nothing that a call has returned for. [`names`] and [`store`] state what a power loss leaves.
 //! The metadata in [`inodes`] is durable at once.
+//!
+//! # What a node starts with
+//!
+//! A program runs as the unprivileged user `service` (1000), who owns every directory on the disk. An executable can
+//! have another user.
+//!
+//! - `/srv`, `/data`, `/run`, `/tmp` and `/var/{lib,lock,log,run,tmp}` are empty, and survive restarts. A power loss
+//!   removes pid files, locks and sockets from `/run` and `/var/run`, unless `setup` created them.
+//! - `/dev` has the usual pseudo-devices, terminals, and `shm`, which a power loss empties.
+//! - `/etc` has `hosts`, `hostname`, `resolv.conf`, `passwd`, `group`, `os-release`, `machine-id` and the timezone UTC.
+//!   Its `ssl` trusts only the certificates that you add.
+//! - `/proc` has only the processes, `net`, `cpuinfo`, `meminfo`, `stat`, `loadavg`, `uptime`, `locks`, `vmstat` and a
+//!   few settings. `/sys` shows two CPUs, and a cgroup without limits.
+//!
+//! The key `files` adds a file or replaces one of these.
+//!
+//! # Space
+//!
+//! To test a full disk, lower `disk_size` from its 128 GiB. A write beyond it is short, and the next one fails with
+//! `ENOSPC`. A disk has one inode for each 16 KiB, and only the contents of regular files take blocks.
+//!
+//! Written data takes real memory, so a run fails as `file data limit` if a node holds more than `max_file_data` (2
+//! GiB), or has written eight times as much. That includes files in memory, and 1 KiB for each name and inode. Holes,
+//! preallocated space and the initial files do not count. Nodes share one copy of a large initial file until they write
+//! or map it. With `disk_damage`, each disk keeps two more copies of its data.
+//!
+//! # Mapped files
+//!
+//! A store to a shared mapping survives a crash of the program. Until `msync` with `MS_SYNC`, or a sync of the file, a
+//! power loss can lose or tear it like any other write. An access beyond the end of the file is a `crash`.
+//!
+//! Large mappings are slow, because the first one reads the whole file, and each sync compares the touched pages. The
+//! nodes of a cluster divide 21 TiB of addresses equally.
+//!
+//! # Asynchronous I/O
+//!
+//! A request of `io_submit` meets the same faults as the call that it stands for. A sync covers only the writes that
+//! had completed when it was submitted.
+//!
+//! # Differences from Linux
+//!
+//! - Permissions, times, flags and extended attributes are durable at once. Inode numbers are never reused.
+//! - Extended attributes are limited to POSIX ACLs and `user.`, about 4 KB for each file. Your machine's files show
+//!   none.
+//! - The `chattr` flags `S`, `D` and `A` work, while `i`, `a` and `j` fail with `EPERM`. Extents have made-up
+//!   addresses, and there are no reflinks.
+//! - `/var/run` is not a link to `/run`.
+//! - Stores to a mapping are noticed only at the next read, write, sync, `munmap`, write-back or crash. A power loss
+//!   never leaves a value that was overwritten before that.
+//! - A full or failing disk raises no `SIGBUS`. The error reaches `mmap` or the sync.
+//! - A fatal signal or `execve` drops asynchronous writes in flight. With `RWF_NOWAIT`, a direct write gets `EAGAIN`
+//!   only if it extends its file.
+//!
+//! # Crashes
+//!
+//! - A file has any length that it had since its last sync. A write extends it page by page; `ftruncate` does so at
+//!   once.
+//! - Each page has any version that it had since then, independently of the others. A page that was never written back
+//!   is zeros.
+//! - Each creation, rename and removal is kept or undone as a whole.
+//!
+//! `O_SYNC`, `O_DSYNC` and `msync` cover only their own range. `O_DIRECT` and `sync_file_range` make nothing durable. A
+//! sync that fails reports `EIO` once to each open file; its pages stay readable, but may never reach the disk.
+//!
+//! | | `Posix` (default) | `Ext4` | `Xfs` | `Btrfs` |
+//! |---|---|---|---|---|
+//! | a sync of a file keeps its name | no | yes | yes | yes |
+//! | it also keeps other names that changed before the file did | no | yes | yes | no |
+//! | names and truncations that were not synced stay in order | no | yes | yes | yes |
+//! | a file that is renamed over another has its length, though perhaps with zeros | no | yes | no | no |
+//! | an append can end in zeros | yes | yes | no | no |
+//! | whole pages of an append can show stale data | yes | no | no | no |
+//! | a page can be torn between sectors | yes | yes | yes | no |
+//! | an overwrite can fail with `ENOSPC` | no | no | no | yes |
+//! | names and truncations are durable without a sync after | never | 5 s | 30 s | 30 s |
+//! | data is durable without a sync after | never | 40 s | 65 s | 65 s |
+//!
+//! With `sync_names_with_files`, every sync keeps all earlier names, names stay in order, and no stale data appears.
+//! The models are compared with real file systems.
+//!
+//! If a failing run lost something that ext4 keeps, it is repeated with `Ext4`. If it then holds, the failure says so
+//! and names the missing sync. Other seeds may still fail on ext4.
+//!
+//! An exploration covers the unsynced boot unless `durable_boot` is `true`. On a node with a container image, the boot
+//! is always durable. The caches of runtimes and test runners, such as `.pyc` files, are never torn.
+//!
+//! The times in the table follow Linux's default write-back. On ext4, a file that was renamed over another is complete
+//! after 10 s. If a write-back fails, the next sync of the file reports `EIO`.
+//!
+//! Under every model, changes also become durable when a node holds more than 256 MiB of overwritten or removed data,
+//! or a file has 16,384 unsynced changes.
+//!
+//! `disk_damage` affects at most a minority of the instances of each server. All servers with only one or two instances
+//! form one group, such as a primary and its two replicas. If that group has at least three hosts, one of them can be
+//! damaged. A single server is therefore never damaged, unless a rule names its file or a bundle sets `atlas = "off"`.
+//!
+//! A server can also crash while it recovers from another crash. It can crash in its first start too, unless the
+//! cluster has a `warm_up`, a `ready` or a durable boot.
 
 mod acl;
 mod attributes;

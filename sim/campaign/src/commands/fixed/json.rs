@@ -1,4 +1,15 @@
 //! Completes the object of `fixed --json`, so that it has the same keys for every bundle.
+//!
+//! | field | meaning |
+//! |---|---|
+//! | `seed`, `bundle`, `invariant`, `kind` | the failure that should be gone |
+//! | `verdict`, `reason` | `fixed`, `not fixed`, `broken` or `undecided`, and why |
+//! | `failure` | `what` and `bundle` of the run that decided against the fix |
+//! | `other_kinds`, `review` | each other `kind` with its `bundle`, and the items to review |
+//! | `replay`, `other_bundles`, `variations`, `shifted`, `fresh` | the runs of each stage, counted as `held`, `same`, `other`, `known`, `excused` and `refused` |
+//! | `rate`, `variation_rate`, `ruled_out`, `confidence` | the former rates, and which of them are ruled out at that confidence |
+//! | `first_seed`, `seeds_needed`, `shifted_needed`, `lost_trigger` | the first fresh seed, the runs that a confirmation needs, and the place of a trigger that no longer exists |
+//! | `requests` | for a fault at a request: `tests`, `schedules`, and the table `verdicts`. The fields of the three rows above are then `null` |
 
 use super::FixCheck;
 use crate::report::evidence;

@@ -4,6 +4,22 @@
 //! therefore no evidence, and nor are the variations near it: they only search. A confidence comes from runs whose rate
 //! of failure does not depend on the program's timing: fresh seeds, [shifted](variation::shifted) variations of programs,
 //! and the [relatives](crate::run::relatives) of the failure of a protocol.
+//!
+//! The verdict is `UNDECIDED` if:
+//!
+//! - time ran out, or the former rate is unknown or only that of a protocol's first seed;
+//! - known failures ended at least half of the variations, or the failure is now only excused;
+//! - the judge, the test or the place of a thread switch is gone; or
+//! - the runs have a warning or an item to review that the user has not accepted.
+//!
+//! A run counts for nothing if it has a known failure, a stall that slow settings excuse, or the same panic or
+//! assertion, now declared or after a failed call. Every warning counts, because an edit that rewords a judge's line
+//! also removes the failure; up to 200 further seeds may refute one. A `never` that matches nothing is what a fix looks
+//! like, so that judge needs only output.
+//!
+//! For a protocol, shrinking measures the rate of the relatives only if fewer than one seed in 50 failed, or if the
+//! very first seed did. `fixed` ignores that rate if the failing seed now draws another plan, as it may after you
+//! change a timer. JSON counts related runs as `shifted`.
 
 mod baseline;
 mod json;

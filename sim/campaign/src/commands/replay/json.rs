@@ -1,4 +1,16 @@
 //! Formats the result of a replay as one JSON object, which has the same keys for every result.
+//!
+//! | field | meaning |
+//! |---|---|
+//! | `seed`, `bundle` | what was replayed |
+//! | `invariant`, `kind`, `what`, `known` | the failure, and its reason if it is known |
+//! | `at`, `event` | when the failure was detected: in nanoseconds, and in events |
+//! | `kinds` | all kinds of the run, such as one for each failed test |
+//! | `trace_hash`, `trace_hash_recorded` | the hash of this run, and the one in the bundle |
+//! | `stopped` | whether `--until` ended the run, so that the rest was not judged |
+//! | `mismatches`, `stuck`, `interrupted`, `notes` | as for `run`; `stuck` has only `seconds`, and `interrupted` only `signal` |
+//!
+//! `replay --json` refuses recordings, cases of `explore journal`, `--verbose`, `--at` and `--gdb`.
 
 use super::{ReplayResult, bundle_path};
 use crate::base::interrupt;

@@ -1,4 +1,59 @@
 //! Decides which files of a project are private, and adds the secrets in them to those that reports mask.
+//!
+//! # Private files
+//!
+//! A bundle stores three digits of a private file's hash, and its length if the run did not read it. These files are
+//! private:
+//!
+//! - **What git does not track,** if there is a repository. If git is not installed there, that is every file.
+//! - **What git ignores,** even if it is tracked or there is no repository. The rules are those of every `.gitignore`,
+//!   of `.git/info/exclude` and of your global excludes.
+//! - **What others may not read,** by the mode of the file or of a directory within the project.
+//! - **Private keys** in PEM, OpenSSH, PGP, PuTTY, age or JWK form, also inside JSON, YAML or code.
+//! - **Credentials** with names such as `.env*`, `.npmrc`, `.netrc`, `.pgpass`, `password`, `credentials.json`,
+//!   `secrets.yaml`, `*.key` and `*.tfvars`, and everything in `.aws` or `.ssh`.
+//! - **Compose's** `secrets` and `env_file`s, also those of inactive services.
+//!
+//! A link to a private file is private too. So is a file that repeats a masked password, such as a cluster file or a
+//! Compose file that sets one in a variable.
+//!
+//! For `replay` and `fixed` to work after an edit, a failure leaves a copy of each such file of up to 256 KiB in
+//! `seedfast/private` of `$XDG_STATE_HOME` or `~/.local/state`, with mode 0600. You may delete those copies. Without a
+//! copy, a replay looks in the current directory, or else in the project's former one. If it lacks a file that the run
+//! read, it names that file and exits with 2. If an unread file is missing or has changed, `shrink` and `why` skip the
+//! variations that would read it. The bundle of a stuck or refused schedule treats all files of directories and
+//! patterns as unread.
+//!
+//! # Masking
+//!
+//! Reports, verbose replays, JSON, JUnit, pages, the names of tests and the verdict in a bundle have `***` in place of
+//! these values:
+//!
+//! | where | what is masked |
+//! |---|---|
+//! | declared secrets and private keys | each line |
+//! | `.env` files, `env_file`, and variables of the shell that a Compose file uses | the value under a secret's name; a password in a URL; a part that looks generated, such as `sk_live_4eC39HqL`, unless the name has no secret word and ends in `NAME`, `HOST`, `VERSION` or the like. The path of a file is never masked |
+//! | `env` and Compose's `environment` | the same, and the secret in a header or a connection string. Quantities such as `MAX_KEYS=1000`, options such as `-XX:+UseSerialGC` and identifiers such as `COMMIT` or `CLUSTER_ID` stay readable |
+//! | `--set` | a value under a secret's name, but no plain setting such as `auth=trust`; the secret in a URL, a header or a connection string |
+//! | other short private files | the value of a setting or an option with a secret's name; the file's only word, if it looks generated or the file has a secret's name |
+//! | short files that others may not read | also each line, if the file has a secret's name; each entry of a list of passwords or of `user:password`, but not of pip's `requirements*` and `constraints*`; in code, a string that is assigned to a secret's name |
+//! | what programs send and print | the value of a header, a query parameter or a JSON field with a secret's name; the password in a URL |
+//!
+//! A secret's name has a word such as `password`, `secret`, `token`, `key`, `auth` or `signature`, or ends in `session`
+//! or `cookie`. Names such as `PASSWORD_FILE`, `TOKEN_TTL` and `Idempotency-Key` do not count. A header is also secret
+//! if its name contains `auth` or `cookie`. Values are also found if they are escaped for a URL, JSON, HTML or SQL and,
+//! from 6 bytes on, in base64 or hexadecimal. Timelines and pages omit what a program reads from private or mounted
+//! files.
+//!
+//! Masking has these limits:
+//!
+//! - It misses a value that has fewer than 4 bytes, or that a program has hashed or compressed.
+//! - In a private file, it misses a password that nothing marks as one, such as the word after `-a` in a command.
+//! - If a password is also the name of a program, image or file, as `postgres` often is, it is masked only where a
+//!   report quotes a program. Files that contain it are stored.
+//! - A password that is a plain word of up to 10 letters is not masked inside a longer name, so the password `test`
+//!   leaves `test_pay` readable.
+//! - A page shows the first 48 bytes of each packet, which can be part of an undeclared token.
 
 mod credentials;
 mod local_copies;

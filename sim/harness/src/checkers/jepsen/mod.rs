@@ -1,4 +1,32 @@
 //! Reads and writes histories in the formats of Jepsen: JSON, EDN, and the lines of its log.
+//!
+//! `check` reads `history.edn`, `history.txt` (`0 :invoke :write 3`), `jepsen.log` as text or JSON, and the output of
+//! the console. Entries may stand in an array, and errors may span lines. It ignores the process `nemesis` and unknown
+//! fields. It does not read the binary `test.jepsen`. Each file gets its own report, and a malformed one ends the
+//! command.
+//!
+//! `check` takes all flags of elle-cli. `--verbose` means `--json`. `--format`, `--group-size`, `--max-transfer`,
+//! `--cycle-search-timeout` and the three flags for plots have no effect. Each workload of Maelstrom is a name for
+//! `--model`. These models exist for such files:
+//!
+//! | model | operations | requires |
+//! |---|---|---|
+//! | `multi-register` | `txn` with the steps `read` and `write` | linearizability. Values may repeat; a search that could exceed 512 MiB is `undecided` |
+//! | `comments` | `write v`, `read -> [v,..]` | elements become visible in the real-time order of their writes |
+//! | `sequential` | `write k`, `read -> [k,[last,..,first]]` | no `null` follows a row. This is Jepsen's test, and no general check of sequential consistency |
+//! | `broadcast` | `broadcast v`, `read -> [v,..]` | what `set-full` does |
+//! | `pn-counter`, `g-counter` | `add n`, `read -> n` | final reads have the sum of all acknowledged additions and some in doubt. Without `final?` marks, these are the reads with which processes end, after all additions |
+//! | `kafka` | `send`, `poll`, `assign`, `subscribe`, `crash`; no `txn` | no anomaly of `stream`, but only the sends of one process are ordered |
+//! | `echo` | `echo v -> {"echo":v}` | the same value |
+//!
+//! # Differences from Jepsen's checkers
+//!
+//! - A read of `null` means that the register is empty.
+//! - An element whose insertion is marked `fail` must not appear. Jepsen counts it as recovered.
+//! - Jepsen's `set-full` calls a `vanished` element lost.
+//! - Jepsen's `total-queue` excuses no element for a dequeue in doubt, and assumes that the queue was drained.
+//! - Numbers in a file are compared by value, so `1.0` is `1`.
+//! - `echo` ignores a request without a reply, and `kafka` only counts records beyond the last one polled, as `unread`.
 
 mod read;
 pub(crate) mod syntax;

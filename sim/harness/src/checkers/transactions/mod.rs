@@ -4,6 +4,89 @@
 //! [`keys`] sorts the steps by key. [`lists`] and [`registers`] find the write that each read observed and the order of
 //! the versions, and add the resulting dependencies to a [`graph`]. [`cycles`] searches it, and [`explain`] describes
 //! what it finds.
+//!
+//! # Steps
+//!
+//! | step | meaning |
+//! |---|---|
+//! | `["append", KEY, ELEMENT]` | appends to a list |
+//! | `["w", KEY, VALUE]` | writes a register |
+//! | `["r", KEY, null]` | reads; the `ok` entry has the list or value in place of `null`, unless the key is empty |
+//!
+//! Keys start empty, unless `--initial-value` or a judge's `initial_value` states what registers hold at first. No
+//! transaction may write that value, and lists cannot have one. A value may be written to a key only once, except that
+//! a failed transaction may be retried. A history that repeats a value is refused, except by the model
+//! `multi-register`.
+//!
+//! A transaction in doubt counts as committed once another has read one of its writes. Its own reads are ignored, and
+//! it may have committed at any time after its invocation.
+//!
+//! # Models and anomalies
+//!
+//! T1 precedes T2 if T2 wrote after T1's write (`ww`), if T2 read T1's write (`wr`), or if T1's read missed T2's write
+//! (`rw`). Each model also forbids the anomalies above its own.
+//!
+//! | model | forbids | meaning |
+//! |---|---|---|
+//! | `read-uncommitted` | `G0` | a cycle of `ww` |
+//! | | `garbage-read` | a value that no transaction wrote |
+//! | | `duplicate-elements` | a list that has an element twice |
+//! | `read-committed` | `G1a` | a dirty read of a failed transaction's write |
+//! | | `G1b` | a dirty read of a write that was not its transaction's last on the key |
+//! | | `G1c` | a cycle of `ww` and `wr` |
+//! | | `dirty-update` | an append on top of a failed one |
+//! | | `future-read` | a read of the transaction's own later write |
+//! | | `incompatible-order` | a list that contradicts another read, or the order of one transaction's appends |
+//! | `snapshot-isolation` | `internal` | a read that contradicts its transaction's earlier reads or writes |
+//! | | `lost-update` | two transactions read the same version of a key, and both wrote to it |
+//! | | `G-single` | a cycle with one `rw`, such as read skew |
+//! | | `G-nonadjacent` | a cycle in which no `rw` directly follows another, such as a long fork |
+//! | | `cyclic-versions` | every order of the writes to registers gives a cycle that the model forbids |
+//! | `repeatable-read`, `serializable` | `G2-item` | any other cycle, such as write skew |
+//!
+//! PostgreSQL's `REPEATABLE READ` is `snapshot-isolation`. The last two models differ only for predicate reads, which
+//! are not checked.
+//!
+//! None of these forbids a stale read. Before any of them but `repeatable-read`, the prefix `strong-session-` adds the
+//! order of each process's transactions, and `strong-` adds real time. `strong-serializable` is `strict-serializable`.
+//! A cycle that needs such an order is named like `G-single-process` or `G-single-realtime`. A final read that lacks a
+//! committed write can pass for a stale one, so test durability with a `strong-` model from `strong-snapshot-isolation`
+//! up.
+//!
+//! Five more levels lie between `read-committed` and `snapshot-isolation`, and take no prefix:
+//!
+//! | model | also forbids |
+//! |---|---|
+//! | `cursor-stability` | `lost-update` |
+//! | `monotonic-atomic-view` | `fractured-read`: after reading one write of a transaction, a read misses another. In registers it may show as `cyclic-versions` |
+//! | `read-atomic` | the same with the reads in either order, and `internal` |
+//! | `update-atomic` | those of `read-atomic`, and `lost-update` |
+//! | `consistent-view` | `internal`, `lost-update` and `G-single`. `check` also calls it `parallel-snapshot-isolation` |
+//!
+//! Elle does not look for fractured reads at these levels, so it accepts more. `--consistency-models` takes a list,
+//! also with Adya's names such as `PL-2`. Elle's `monotonic-view`, `monotonic-snapshot-read`, `causal-cerone`,
+//! `prefix`, `forward-consistent-view` and `update-serializable` have no checker. A history breaks them if it breaks a
+//! weaker level, holds if it satisfies a stronger one, and is otherwise `UNCHECKED`. Levels for which Elle defines no
+//! anomaly, such as `PRAM`, are refused. For registers, there is `--model causal`.
+//!
+//! As in elle-cli, `list-append` and `rw-register` mean `strict-serializable`, and `long-fork` only compares reads of
+//! keys that are written once. Unlike in Elle, a `garbage-read` breaks these models too.
+//!
+//! # Limits
+//!
+//! - Prefer lists, and read every key at the end. The verdict is then exact, because the reads show the order of all
+//!   writes.
+//! - The order of a register's writes is inferred from what each transaction read, and from the process or real time
+//!   where the model respects those. Writes without a preceding read can hide an anomaly, but never cause a false
+//!   report. Elle infers less by default, so it accepts some histories that fail here.
+//! - The count of a type of cycle is the number of transactions that are the latest of such a cycle and of no worse
+//!   one.
+//! - The search for the shortest cycle and the counts follows at most two million edges, and 200 more for each
+//!   transaction. Beyond that, counts can be too low and a longer cycle may be shown. The verdict does not depend on
+//!   this bound, except that `consistent-view` is then `undecided`.
+//!
+//! `cargo test -p seedfast-harness brute_force` compares the verdicts with those of a checker that tries every
+//! execution.
 
 mod cycles;
 mod explain;
