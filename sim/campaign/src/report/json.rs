@@ -17,7 +17,7 @@
 //! | `shrunk` | each shrunk failure, with its `kind`, `faults` and `bundle` |
 //! | `canaries`, `rules`, `not_tested` | the judge that caught each canary, the checks of each rule, and what a pass leaves out |
 //! | `mismatches`, `stuck`, `interrupted` | runs that differed, the seed that did not end, and the signal that ended the campaign |
-//! | `refused`, `refusals` | the seeds that were refused, and the reason for each scenario |
+//! | `refused`, `refusals` | the seeds that were refused; for each `scenario`, its `seeds`, `examples` and a command `replay` |
 //!
 //! `--json` has `evidence` by subject, and `warnings`, each with `scenario`, `subject`, `kind`, `what`, `remedy`,
 //! `example`, `seed`, `allow_line`, and `strict`, which is true if it counts. Its `notes` fail no campaign, and have
