@@ -172,6 +172,8 @@ impl<S: TypedService> Protocol<S> {
 
     /// Declares that nodes can join and leave. A new node starts empty, as a [`Spare`](crate::NodeOrigin::Spare) of the
     /// first type, and the protocol reports its decisions with `Context::set_members`.
+    ///
+    /// In the simulator, a protocol that has no operator chooses its members itself, and every seed has two spares.
     pub fn changes_members(mut self) -> Self {
         self.definition.changes_members = true;
         self
@@ -179,6 +181,8 @@ impl<S: TypedService> Protocol<S> {
 
     /// Declares that a node whose device is lost may return under its id with an empty one, because it recovers from
     /// the others. Its origin is then [`LostData`](crate::NodeOrigin::LostData). By default, its peers refuse it.
+    ///
+    /// Once the new directory has run, the peers refuse all earlier directories of that id.
     pub fn recovers_lost_data(mut self) -> Self {
         self.definition.recovers_lost_data = true;
         self
@@ -211,6 +215,10 @@ impl<S: TypedService> Protocol<S> {
     /// Both ends then get `TypedProcess::on_link_down`, and `on_link_up` when they can send again.
     ///
     /// It holds in the simulator and on real machines, where a node refuses peers without this declaration.
+    ///
+    /// A node connects to the members, and to any node to which it sends. Messages that were sent before the first
+    /// connection are delivered when it begins. After an outage, a link needs up to half a second to work again.
+    /// Acknowledgements count as messages in the costs, and the limit of a message is 41 bytes lower.
     pub fn ordered_links(mut self) -> Self {
         self.definition.messaging.is_ordered = true;
         self

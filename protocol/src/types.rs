@@ -35,6 +35,14 @@ impl<S: TypedService> Protocol<S> {
     /// test, and commit the file. The first call creates it, and a compatible change updates it. A log is found if its node
     /// opens it in `start`.
     ///
+    /// Some parts of a type cannot be compared: those beyond 48 levels or 4,000 parts, and the elements of a tuple after one
+    /// whose `Deserialize` rejects the sample values. With `panic = "abort"`, neither can the elements of a tuple after a
+    /// type of your own, nor the values of a map whose keys have such a type. A node names the first skipped part in a
+    /// warning.
+    ///
+    /// A real node keeps the shapes of its log in the file `types` of its data directory. If your own `Deserialize` reads
+    /// several versions, delete that file when you deploy it.
+    ///
     /// # Panics
     /// If this build would misread or refuse a value of the types in the file; the message names the difference. Also if
     /// the file is missing while the variable `CI` is set, because then nothing would ever be compared.

@@ -22,7 +22,8 @@ pub struct TypedWalEvent<R> {
 /// A [`Wal`] whose records are values. A protocol that acts on a record only when the log returns it cannot send anything
 /// that a crash would take back. After an error of the device, the log halts the process.
 ///
-/// It frees no space and detects no damage, so a protocol should prefer `TypedLog`.
+/// It frees no space and detects no damage, so a protocol should prefer `TypedLog`. Opening it destroys a `TypedLog` on
+/// the same device.
 ///
 /// ```
 /// # use seedfast_boundary::*;

@@ -1,4 +1,4 @@
-//! A causally consistent store with version vectors and hybrid clocks (`docs/protocols/causal.md`).
+//! A causally consistent store with version vectors and hybrid clocks (`examples/causal/README.md`).
 
 mod clocks;
 mod replica;

@@ -1,4 +1,4 @@
-//! Async code on both runtimes (`docs/protocols/async.md`). `real` runs it on this machine, and `run` simulates it.
+//! Async code on both runtimes (`docs/protocols/tokio.md`). `real` runs it on this machine, and `run` simulates it.
 
 use seedfast::boundary::ObservationKind;
 use seedfast::prelude::*;
@@ -62,8 +62,9 @@ fn tickets_are_unique_without_crashes() -> impl Scenario {
 
 #[test]
 fn the_manual_shows_this_code() {
-    let page = include_str!("../../../docs/protocols/async.md");
-    for block in page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
+    let page = include_str!("../../../docs/protocols/tokio.md");
+    let (_, section) = page.split_once("## Async code without Tokio").expect("the page has the section");
+    for block in section.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
         assert!(include_str!("tickets.rs").contains(block), "{block}");
     }
 }

@@ -1,6 +1,9 @@
 //! The addresses with which a node starts: those of its file `addresses`, and what its flags change about them.
 //!
 //! `protocol/tests/fixtures/addresses-1` shows the file. Only protocols with an address book have it.
+//!
+//! `serve` stores new addresses from `--cluster`, and ignores those that a node has left, so an old list in a unit file does
+//! no harm.
 
 use super::data::{NodeIdentity, if_lost, replace_file};
 use super::members;

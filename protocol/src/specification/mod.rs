@@ -1,4 +1,4 @@
-//! Specifications, which judge each step of an algorithm by named rules (`docs/protocols/specifications.md`).
+//! Specifications, which judge each step of an algorithm by named rules (`docs/protocols/specifying.md`).
 //!
 //! A forbidden step comes long before a symptom that a client sees, and most unsafe states heal without one. Nodes report
 //! their steps with `cx.step` and [`TypedLog::step_when_durable`](crate::TypedLog::step_when_durable). Nothing here
@@ -17,6 +17,12 @@ use std::fmt::{self, Debug, Display};
 
 /// A state machine that takes the steps of all nodes in the order of true time, and rejects those that the algorithm
 /// forbids. Each run gets a clone, whose state outlasts the crashes of nodes.
+///
+/// A protocol may have several specifications, each with its own name and type of steps. They judge every seed, directed
+/// test and exploration, and change no seed's faults. Steps that no specification takes are ignored.
+///
+/// In `run --json`, the field `rules` has `scenario`, `specification`, `rule`, `checks` and `off` for each rule. A campaign
+/// is doubtful if a specification has seen no step, or if all of its rules are off or unchecked.
 ///
 /// ```
 /// # use seedfast_protocol as seedfast;

@@ -46,6 +46,8 @@ type PaxosVerdict = Result<(), BrokenRule>;
 ///     paxos.specification(PaxosSpecification::<(u64, NodeId), String>::new())
 /// }
 /// ```
+///
+#[doc = include_str!("paxos/rules.md")]
 #[derive(Clone, Debug)]
 pub struct PaxosSpecification<B, V> {
     ballots: BTreeMap<B, SpecifiedBallot>,

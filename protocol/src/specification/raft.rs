@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 
 type RuleResult = Result<(), BrokenRule>;
 
-/// The specification of Raft, for nodes that report each [`RaftStep`]. `docs/protocols/raft-specification.md` lists its rules.
+/// The specification of Raft, for nodes that report each [`RaftStep`]. `docs/protocols/raft-specification.md` is the guide.
 ///
 /// ```
 /// # use seedfast_protocol as seedfast;
@@ -30,6 +30,8 @@ type RuleResult = Result<(), BrokenRule>;
 ///     raft.specification(RaftSpecification::new())
 /// }
 /// ```
+///
+#[doc = include_str!("raft/rules.md")]
 #[derive(Clone, Debug, Default)]
 pub struct RaftSpecification {
     /// The number of steps so far, which orders reads and their confirmations.

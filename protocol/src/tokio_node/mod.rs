@@ -148,6 +148,9 @@ pub trait TokioProcess: Sized + 'static {
 /// The node of a [`TokioProcess`], which has an example. Its tasks run only within its turns, and end with it.
 ///
 /// It needs the feature `tokio-node`.
+///
+/// If a task keeps yielding, the turn ends after a few thousand polls, and the next turn continues. If a task never yields,
+/// the turn hangs, and the watchdog reports that. What destructors send during a crash is discarded.
 pub struct TokioNode<P: TokioProcess> {
     /// The executor has another reference and is dropped later, so the state's destructor finds a runtime.
     state: Rc<P>,

@@ -2,6 +2,9 @@
 //!
 //! The runtime has no driver for I/O and refuses threads, so Tokio panics. The panic of a task is caught, and its library
 //! may never look at the result, so a panic hook observes it.
+//!
+//! Only a simulation on Linux refuses a socket before it exists. Otherwise Tokio binds or connects the socket first, and it
+//! also starts a child process before that is refused.
 
 use seedfast_boundary::one_line;
 use std::backtrace::Backtrace;

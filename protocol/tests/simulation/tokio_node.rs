@@ -313,6 +313,8 @@ fn a_tick_of_zero_is_refused() {
 #[test]
 fn the_guide_shows_compiled_code() {
     let guide = include_str!("../../../docs/protocols/tokio.md");
+    // The example `tickets` checks the last section.
+    let (guide, _) = guide.split_once("## Async code without Tokio").expect("the guide has the section");
     let counter = include_str!("../../src/tokio_node/log.rs").replace("///         ", "");
     let echo = include_str!("../../src/tokio_node/net/mod.rs").replace("//! ", "").replace("//!", "");
     let sources = [include_str!("../../../examples/tokio/src/bin/chitchat/main.rs"), &counter, &echo];

@@ -94,7 +94,7 @@ pub(super) const SITUATIONS: &[Situation] = &[
         share: SeedShare::percent("rivals", 0..25),
         needs: &[CHANGING_MEMBERS, OPERATED],
         uses: &[OwnNetwork],
-        summary: "the seed is of [that kind](#how-seeds-search), unless an earlier row takes it",
+        summary: "the seed is of [that kind](#kinds-of-seed), unless an earlier row takes it",
         draw: SituationDraw::Course(|course, _| course.has_rivals = true),
         ..Situation::USUAL
     },
@@ -256,7 +256,7 @@ pub(super) const SITUATIONS: &[Situation] = &[
     Situation {
         name: "rare branches",
         share: SeedShare::percent("rare branches", 0..50),
-        summary: "nodes take some of [the branches that they ask for](buggify.md)",
+        summary: "nodes take some of [the branches that they ask for](#rare-branches)",
         draw: SituationDraw::Plan(|plan, _, _| plan.set(PlanKey::RareBranches, 1)),
         is_in: |plan| number(plan, PlanKey::RareBranches) > 0,
         ..Situation::USUAL

@@ -1,7 +1,10 @@
-//! Decides which rare branches the nodes take (`docs/protocols/buggify.md`).
+//! Decides which rare branches the nodes take (`docs/protocols/search.md`).
 //!
 //! A branch is identified by its node, its name, its instant, and the number of earlier calls in that instant. So a plan
 //! that lists those which a run has drawn repeats that run.
+//!
+//! A shrunk bundle lists each branch as `{ at = "1.2s", kind = "branch", node = 1, name = "short-batch", skip = 0 }`. The
+//! node takes that branch when it next asks for the name, after `skip` further calls.
 
 use seedfast_boundary::{Instant, NodeId};
 use seedfast_harness::sampler::{Draw, Draws};

@@ -39,6 +39,19 @@ use std::fmt::Debug;
 ///     }
 /// }
 /// ```
+///
+/// # Who could win an election
+///
+/// `electable_hold_commits` takes a function that states your rule of elections. With votes of a majority, as in Raft, it is
+/// true of a member whose log is at least as up to date as those of a majority. With a set of in-sync replicas, as in Kafka,
+/// it is true if the controller has durably stored that the node's present incarnation is in that set.
+///
+/// - Return false when in doubt. The function gets only the running nodes. Count no vote of a node that is recovering, or
+///   that abstains after the loss of its disk.
+/// - Use the members that the candidate would use, which may differ from `cluster.members()` during a change.
+/// - If a new leader fetches what it lacks, as in Multi-Paxos, return true only for a node that could lead without doing so.
+///
+/// Both judges trust the contents of a snapshot, and warn if no seed had a commit.
 pub trait ReplicatedLog: TypedProcess + 'static {
     /// What distinguishes two entries at one index: the entry itself, or its term.
     type Entry: PartialEq + Debug;

@@ -17,6 +17,12 @@ const PAUSE: &str = "pause";
 ///
 /// The costs for a request are those of the whole run, including heartbeats and recoveries, divided by its requests.
 ///
+/// A run that has fewer requests than the workload's `operations` still gets the budget for that number.
+///
+/// Neither figures nor budgets cover seeds that fail, seeds of the full stack, seeds with small limits or an old build, or
+/// seeds in which the operator sent a request, a disk was lost or a rare branch was taken. In sparse runs, they cover only
+/// the latency and the pause. Percentiles have an error of up to 7 %.
+///
 /// ```
 /// use seedfast_protocol::prelude::*;
 ///

@@ -1,4 +1,7 @@
 //! What `replay --events` writes: the events, steps and lines of the nodes, and their starts and stops.
+//!
+//! A step also has its `Debug` form as `text`, and has a `value` only if a specification takes it. A value that JSON cannot
+//! express, such as a map with tuples as keys, has an `error` in place of its `value`.
 
 use super::nodes::TYPED_EVENT;
 use super::steps::SpecificationSet;

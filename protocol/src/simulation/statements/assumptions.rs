@@ -17,6 +17,8 @@ impl<S: TypedService> Protocol<S> {
     /// States that the protocol works with each of these numbers of nodes. Each seed draws one, and shrinking tries no other.
     /// An [operator](Self::operator) keeps the members between the smallest and the largest.
     ///
+    /// All nodes must have one type, and rules can name only nodes that the smallest cluster has.
+    ///
     /// # Panics
     /// Unless there is a size, and all are from 1 to 64.
     #[track_caller]
@@ -34,6 +36,12 @@ impl<S: TypedService> Protocol<S> {
     /// States that the other nodes serve steadily while some have one of these faults permanently, and that they
     /// [converge](Self::converges) without further requests. With an empty list, it states both of a healthy cluster.
     /// A further call adds its faults.
+    ///
+    /// Each lasting fault needs its family of faults. A node with a damaged device counts towards the limit, and one node of
+    /// each type always stays healthy. Both ends of a cut link count as impaired.
+    ///
+    /// The check of steady service does not count a slow response, so it misses endless elections if nodes hold requests
+    /// until there is a leader.
     ///
     /// # Panics
     /// If an earlier call had another limit.
@@ -82,6 +90,10 @@ impl<S: TypedService> Protocol<S> {
     ///
     /// Judges and clients ignore these nodes, and they count towards the limit of [`tolerates`](Self::tolerates).
     /// This tests only the protocol: the transport of `serve` believes its members.
+    ///
+    /// If `lie` returns the same message or panics, the true message is sent. A panic is a warning, and so is a campaign
+    /// without any lie. One node of each type stays honest. Responses to clients and the frames of embedded processes are
+    /// never changed.
     ///
     /// # Panics
     /// If the protocol already has this statement.

@@ -97,6 +97,8 @@ impl<S: TypedService> Protocol<S> {
 
     /// Turns off a rule of the [specification](Self::specification) that was added last, for a variant of its algorithm.
     ///
+    /// `RuleChecker::require` then returns `Ok` for that rule, so the code after such a call must not rely on the rule.
+    ///
     /// # Panics
     /// If that specification has no such rule.
     #[track_caller]
@@ -234,6 +236,9 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Lets each message arrive within this time or never, for a protocol that assumes so. By default some arrive seconds late.
+    ///
+    /// It cannot be combined with `ordered_links`, and does not bound your own rules. A paused node still handles its
+    /// messages late, so leave out the family `Pauses` if that matters.
     pub fn max_message_delay(mut self, longest: impl Into<std::time::Duration>) -> Self {
         self.simulation.max_message_delays.push(longest.into());
         self
@@ -269,6 +274,10 @@ impl<S: TypedService> Protocol<S> {
 
     /// Sets the share of the seeds whose nodes run in the real loop, transport and front end. It is 2 by default. With
     /// `edit_schedule` it is 0, because an edit means messages, and would get the segments of connections.
+    ///
+    /// Such seeds measure no costs, detect no storms, and end after 500,000 turns. As in TCP, a connection backs off during
+    /// the faults. So the deadlines of these seeds begin later: by as long as the faults have lasted, at most 16 s, and 3 s
+    /// more.
     ///
     /// # Panics
     /// If it is above 100.
@@ -340,6 +349,14 @@ impl<S: TypedService> Protocol<S> {
     }
 
     /// Lets a run continue although its messages multiply, for a protocol that streams with a growing window.
+    ///
+    /// By default, a seed fails as `storm` in any of these cases:
+    ///
+    /// - Nodes have received 100,000 replies to other messages, while the number of messages in flight has kept rising.
+    /// - Over 500,000 messages are in flight at once, plus 500 for each link.
+    /// - The nodes have received over 20 million messages and timers.
+    ///
+    /// A campaign does not shrink a storm of more than a million events, but the command `shrink` does.
     pub fn allow_storms(mut self) -> Self {
         self.simulation.costs.allows_storms = true;
         self

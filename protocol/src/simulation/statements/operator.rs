@@ -44,6 +44,15 @@ pub(in crate::simulation) struct RestoredCondition {
 ///
 /// It needs the feature `sim`.
 ///
+/// Two different sets of members for one version fail the run. Include nodes of other types, such as a manager, in the set,
+/// or `converges` skips them. A request that was redirected must not change the members.
+///
+/// With `sizes([3, 5])`, [`members`](Self::members) keeps 3 to 5 members, and [`member_sets`](Self::member_sets) exactly 3
+/// or 5. With `sizes([3])`, the former may add a fourth. Without `sizes`, the cluster grows or shrinks by one node.
+///
+/// The limits of `tolerates` and `max_down` hold for a new membership as soon as the operator has requested it, and for an
+/// old one until all healthy members have reported a later one.
+///
 /// ```
 /// # use seedfast_protocol as seedfast;
 /// # use seedfast::prelude::*;
@@ -278,6 +287,9 @@ impl<S: TypedService> Protocol<S> {
 
     /// States when a node has [recovered its lost data](Self::recovers_lost_data) durably. It then has to get there,
     /// and seeds may destroy the next disk. Otherwise it counts towards the limits until the run ends.
+    ///
+    /// No disk is destroyed if too many nodes would then be down. That limit is the one of `tolerates` if it lists
+    /// `LastingFault::Down`, or else that of `max_down`, or else a minority. Disks are lost only with the family `Crashes`.
     pub fn restored_when<T: TypedProcess + 'static>(
         mut self,
         is_restored: impl Fn(&T) -> bool + Send + Sync + 'static,

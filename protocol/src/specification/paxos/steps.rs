@@ -9,6 +9,13 @@ use std::ops::Range;
 ///
 /// A range of slots is `first..u64::MAX` for the rest of a log, and `slot..slot + 1` for a single slot or register.
 ///
+/// - A hash can stand for a large value, and no-ops are values like any other.
+/// - Report a node's own promise or vote before the step that relies on it. A sole acceptor that decides at once also
+///   reports `Decides` with `step_when_durable`.
+/// - A resent promise may repeat its step only until the node promises or votes in a higher ballot.
+/// - An acceptor that has not voted in a slot lists no vote for that slot, even if it stores a placeholder.
+/// - In `Recovers`, one promise for the whole log is `vec![(promised, 0..u64::MAX)]`.
+///
 /// ```
 /// # use seedfast_protocol as seedfast;
 /// # use seedfast::prelude::*;

@@ -316,7 +316,7 @@ fn flexible_quorums_keep_the_other_rules() {
 
 #[test]
 fn the_manual_has_every_rule() {
-    let page = include_str!("../../../../docs/protocols/paxos-specification.md");
+    let page = include_str!("rules.md");
     for rule in PaxosSpecification::<u64, char>::RULES {
         assert!(page.contains(&format!("| `{rule}` |")), "{rule}");
     }

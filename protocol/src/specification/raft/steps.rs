@@ -16,6 +16,19 @@ use serde::{Deserialize, Serialize};
 ///     cx.step(|| RaftStep::Leads { term });
 /// }
 /// ```
+///
+/// # Special cases
+///
+/// - It does no harm to repeat `Votes`, `Leads`, `Acknowledges` or `Commits`, or to report `ChangesMembers` on followers
+///   too.
+/// - `Appends` without terms is a truncation, so report none for a duplicate message that has no new entries.
+/// - A follower that keeps its log when it receives a snapshot reports only `Commits`.
+/// - If your storage is not a `TypedLog`, report `Votes` and `Acknowledges` with `cx.step` when the write has completed.
+/// - If the founders begin with entries or a snapshot, their first `Recovers` names the last entry. All those entries count
+///   as committed, and as having that term.
+/// - If the first voters are not the founders, a founder reports `ChangesMembers` with index 0, after `Recovers`.
+/// - An only voter may win and commit before its writes are durable, if no other node sees that. Only the clients' history
+///   shows a response that it sends too early.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RaftStep {

@@ -44,6 +44,10 @@ impl IntoNodeId for u8 {
 ///
 /// Time passes only while a method waits, except that each action takes a nanosecond. A method ends the test if a judge
 /// fails meanwhile, if it waits in vain, or if its action is impossible.
+///
+/// A fault beyond the protocol's limits is refused. On an ordered link, later messages wait behind a held one, and a
+/// discarded one is resent. The script is also the operator, so it changes the members with `call`. It runs outside the
+/// simulation, so a method of a node that it calls gets real randomness and clocks.
 pub struct DirectedCluster<S: TypedService> {
     pub(super) run: LiveRun,
     pub(super) nodes: Rc<RunningNodes>,

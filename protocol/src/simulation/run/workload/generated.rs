@@ -31,6 +31,9 @@ const MAX_DOUBTS: u32 = 8;
 
 /// The service as a single copy that executes one request at a time. A history must be linearizable with respect to it.
 ///
+/// To keep that search small, the clients pause until the faults end once eight requests are in doubt. After the faults,
+/// each client has to complete eight requests in a row.
+///
 /// ```
 /// # use seedfast_protocol as seedfast;
 /// # use seedfast::prelude::*;

@@ -39,6 +39,23 @@ pub enum Rollback {
 }
 
 /// The program of `--upgrade-from`, as [`Protocol::rollback`](crate::Protocol::rollback) gets it. [`Rollback`] has an example.
+///
+/// Seeds keep within what both builds state:
+///
+/// | statement | in a mixed cluster |
+/// |---|---|
+/// | `changes_members`, `recovers_lost_data`, `smallest_message_limit`, `smallest_device` | applies only if both have it |
+/// | `sizes`, `faults`, `safe_with_any_timing`, `max_down` | the narrower one; that of the new build if the old one lacks `sim` |
+/// | `tolerates` | the faults that both list; only `Down` if the old build has no such statement |
+/// | a setting | one value for both, from where their ranges overlap; otherwise the old one gets its nearest. Each has its own deployed value, which is an error for a `fixed_setting` if the two differ. `--set` also takes settings that only the old one has |
+///
+/// A specification is off unless the old build reports its steps, and readiness is required of old nodes only if their own
+/// seeds require it. Judges of states do not see old nodes. While a member is old, `converges` fails only if the new nodes
+/// pass one by one and fail together. Those judges are off with `max_down`, or if an old node never crashes.
+///
+/// Only the protocol whose `main` the old program calls takes part, and what that program prints is discarded. The
+/// randomness and the clocks of std follow the seed in old nodes only if their build has `sim`, and for 0.1.7 also
+/// `seeded-std`. If the old program exits, or does not reply for 10 s of real time, the campaign ends with the exit code 2.
 #[derive(Clone)]
 pub struct DeployedBuild {
     pub(in crate::simulation) program: Arc<OldProgram>,
