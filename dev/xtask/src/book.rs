@@ -1,7 +1,8 @@
 //! `cargo xtask book`: builds the manual with mdBook, and checks every link of the result.
 //!
 //! Pages link to examples and sources, but mdBook knows only `docs/`. So it gets a copy, to which all that the pages
-//! link to is added under `repository/`. The book then needs neither a checkout nor a network.
+//! link to is added under `repository/`. The book then needs neither a checkout nor a network. Pages that the summary
+//! does not list, such as the internals, form an appendix.
 
 use crate::{TaskResult, ci, executables, failed, shell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +54,7 @@ fn build(mdbook: &Path) -> TaskResult {
 /// Copies all that can be reached from the summary, and returns the HTML files that the book will have.
 fn copy_sources(directory: &Path) -> TaskResult<Vec<String>> {
     let mut queue = vec![SUMMARY.to_owned(), "docs/book.css".to_owned()];
+    let contents = shell::read(&shell::root().join(SUMMARY))?;
     let mut seen = BTreeSet::new();
     let mut appendix = BTreeSet::new();
     let mut pages = vec!["index.html".to_owned()];
@@ -71,7 +73,7 @@ fn copy_sources(directory: &Path) -> TaskResult<Vec<String>> {
         if place.ends_with(".md") {
             let text = with_links(&shell::read(&source)?, |link| follow(resolve(&path, link)));
             shell::write(&directory.join(&place), text)?;
-            if !path.starts_with("docs/") {
+            if path != SUMMARY && !contents.contains(&format!("]({place})")) {
                 appendix.insert(format!("- [{}]({place})\n", path.trim_end_matches("/README.md")));
             }
         } else if place.ends_with(".html") {

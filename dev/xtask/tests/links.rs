@@ -105,11 +105,18 @@ fn every_link_leads_to_a_file_and_a_heading() {
 fn the_summary_lists_every_page_of_the_manual() {
     let docs = root().join("docs");
     let summary = prose(&docs.join("SUMMARY.md"));
-    let listed =
+    let mut listed =
         BTreeSet::from_iter(links(&summary).iter().chain(&["SUMMARY.md"]).map(|link| docs.join(link)));
+    // The internals are for contributors, so the map of the code lists them instead.
+    let architecture = prose(&root().join("ARCHITECTURE.md"));
+    let internals = links(&architecture).into_iter().filter(|link| link.starts_with("docs/internals/"));
+    listed.extend(internals.map(|link| root().join(link)));
     let mut missing = walk(&docs);
     missing.retain(|file| file.extension().is_some_and(|end| end == "md") && !listed.contains(file));
-    assert!(missing.is_empty(), "add these pages to docs/SUMMARY.md: {missing:?}");
+    assert!(
+        missing.is_empty(),
+        "add these pages to docs/SUMMARY.md, or internals to ARCHITECTURE.md: {missing:?}"
+    );
 }
 
 #[test]

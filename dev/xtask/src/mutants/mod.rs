@@ -102,7 +102,7 @@ pub(crate) struct MutantsArgs {
     /// Make the edits of one mutant in the working tree instead, to debug it or to run tests with it
     #[arg(long, conflicts_with = "check")]
     apply: bool,
-    /// Write the rates of a sample to docs/internals/testing.md, and the median to benchmarks.md
+    /// Write the rates and the median of a sample to docs/internals/testing.md
     #[arg(long)]
     write_docs: bool,
     /// Search N ranges of each mutant's own scenario instead, and print medians with contracts on and off

@@ -6,7 +6,7 @@ use super::sample::LABELS;
 use super::search::MutantResult;
 use crate::{TaskResult, bench, failed};
 
-/// The comment before the generated parts of the pages.
+/// The comment before the generated part of the page.
 const MARK: &str = "<!-- written by `cargo xtask mutants --sample N --write-docs` -->\n";
 
 /// The results of a sample.
@@ -32,12 +32,17 @@ impl SampleScore<'_> {
         let (all, bugs) = (self.results.len(), self.bugs());
         let caught = all - self.survivors().len();
         let share = |of: usize| format!("{caught} of {of} ({} %)", 100 * caught / of.max(1));
-        format!(
-            "Within {} seeds of the default mix each, {} mutants are caught.\nWithout the {} that are model-labelled as \
-             equivalent, {} are.",
+        let rate = format!(
+            "Within {} seeds of the default mix each, {} mutants are caught.",
             self.seeds,
-            share(all),
-            all - bugs,
+            share(all)
+        );
+        let equivalent = all - bugs;
+        if equivalent == 0 {
+            return rate;
+        }
+        format!(
+            "{rate}\nWithout the {equivalent} that are model-labelled as equivalent, {} are.",
             share(bugs)
         )
     }
@@ -78,18 +83,15 @@ impl SampleScore<'_> {
         format!("{survivors}{}\nMedian CPU time until a bug is caught: {}", self.rates(), self.median())
     }
 
-    /// Writes the rates to the page on testing, and the median to that of the benchmarks.
+    /// Writes the rates and the median to the page on testing.
     pub(super) fn publish(&self) -> TaskResult {
         let (count, seeds, draw) = (self.results.len(), self.seeds, self.draw);
         let head = format!(
             "\n`cargo xtask mutants --sample {count} --seeds {seeds} --draw {draw}`\n\n{}.\n\n",
             bench::origin()?
         );
-        replace_generated("docs/internals/testing.md", MARK, &format!("{head}{}\n\n", self.rates()))?;
-        let figure =
-            format!("median CPU time over {} [random mutants](testing.md#random-samples)", self.bugs());
-        let table = format!("{head}| figure | value |\n|---|--:|\n| {figure} | {} |\n\n", self.median());
-        replace_generated("docs/internals/benchmarks.md", MARK, &table)
+        let median = format!("The median CPU time until a mutant is caught is {}.", self.median());
+        replace_generated("docs/internals/testing.md", MARK, &format!("{head}{}\n{median}\n\n", self.rates()))
     }
 }
 
