@@ -4,6 +4,9 @@
 //! |---|---|
 //! | `N-groupG.backup` | a backup from before a repair of group `G`, or from when its logs were found to differ |
 //! | `logs-differ-groupG` | none |
+//!
+//! A backup holds the snapshots and logs of all groups, but nothing that existed only in memory. Writing one takes up to
+//! twice its size in memory.
 
 use crate::directory::{private_directory, private_file};
 use crate::identity::journal;

@@ -80,7 +80,7 @@ pub(crate) fn for_clients(member: &ClusterMember) -> Member {
     Member { node: *node, host: clients.host.clone(), port: clients.port, peer_port: peers.port }
 }
 
-/// What `SEEDFAST JSON` and `seedfast-kv status` print. `docs/operating/monitoring.md` describes the fields.
+/// What `SEEDFAST JSON` and `seedfast-kv status` print.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StatusDocument {
     pub(crate) build: String,
@@ -96,7 +96,9 @@ pub(crate) struct StatusDocument {
     pub(crate) groups: Vec<GroupDocument>,
     /// The flags of `serve` that every replica needs.
     pub(crate) flags: Vec<String>,
+    /// The upgrades, additions and removals that some groups still lack.
     pub(crate) unfinished: Vec<UnfinishedChange>,
+    /// The warnings about connections and certificates.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -124,6 +126,7 @@ pub(crate) struct GroupDocument {
     pub(crate) id: u32,
     pub(crate) slots: (u16, u16),
     pub(crate) version: u8,
+    /// The role of this replica: `leader`, `follower`, `learner` or `removed`.
     pub(crate) role: String,
     pub(crate) leader: Option<u8>,
     pub(crate) configuration: u32,
@@ -131,6 +134,7 @@ pub(crate) struct GroupDocument {
     pub(crate) removed: Vec<u8>,
     /// The sentences of the alarms that are raised, by name.
     pub(crate) alarms: BTreeMap<String, String>,
+    /// The progress of this replica.
     pub(crate) replica: serde_json::Value,
 }
 
@@ -140,19 +144,27 @@ impl GroupDocument {
     }
 }
 
-/// One member in a [`GroupDocument`].
+/// One member in a [`GroupDocument`], as this replica sees it.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct MemberDocument {
     pub(crate) id: u8,
     pub(crate) peers: Option<String>,
     pub(crate) clients: Option<String>,
+    /// False for a learner, and for a member with `learns_only`.
     pub(crate) votes: bool,
+    /// The voter that this learner replaces.
     pub(crate) replaces: Option<u8>,
+    /// Whether connections are open in both directions.
     pub(crate) connected: bool,
+    /// The newest version that the member's build supports.
     pub(crate) supports: Option<u8>,
+    /// Whether the member last connected with a replacement directory.
     pub(crate) learns_only: bool,
+    /// Whether the member's connection to this replica is open.
     pub(crate) inbound: bool,
+    /// At the leader, whether this voter has replied in the last two seconds.
     pub(crate) responds: Option<bool>,
+    /// Where the member listens for clients, if that differs from `clients`. The tools try it if `clients` does not reply.
     pub(crate) listens: Option<String>,
 }
 

@@ -34,7 +34,9 @@
 //! The flags of a set: bits 0 and 1 are the condition (0 always, 1 if absent, 2 if present, 3 a comparison, which bit 5
 //! negates and bit 6 applies to the digest). `old` follows only for a comparison. Bit 2 requests the old value in the
 //! reply. Bits 3 and 4 are the [`Expiry`] (0 never, 1 keep, 2 after, 3 at); for the last two, a time i64 ends the command.
-//! An expire has the same bits 3 and 4, and its [`ExpireIf`] below them. A delete-if has a comparison. Other bits are zero.
+//! An expire has the same bits 3 and 4, and its [`ExpireIf`] below them (0 always, 1 NX, 2 XX, 3 GT, 4 LT, 5 XX LT). A delete-if
+//! has a comparison. Other bits are zero. Times are milliseconds, since 1970 for `at`. A digest is 16 hexadecimal digits.
+//! A watched key is a revision u64 and then the key. A client sends 0 as the `groups` of a scan.
 //!
 //! A command on several keys or elements has at least one of them; a multi-set has an even number of blocks.
 

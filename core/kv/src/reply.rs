@@ -14,6 +14,20 @@
 //! ```
 //! `several` and `aborted` are replies to a transaction only; no reply within `several` is one of them. Integers are
 //! little-endian, and no bytes may follow.
+//!
+//! After an `error`, nothing was changed. The codes are 1 wrong type, 2 not an integer, 3 overflow, 4 malformed, 5 too large,
+//! 6 the store is full, and 7 a write was sent as a query.
+//!
+//! | command | reply |
+//! |---|---|
+//! | get, take, digest | bytes or nil |
+//! | set | ok or not-swapped; the previous value or nil if it was requested |
+//! | multi-set, flush | ok |
+//! | list-range, multi-get, keys | list |
+//! | scan | list: the next cursor in decimal, then the keys |
+//! | type | bytes: `string`, `list` or `none` |
+//! | transaction | several; aborted if a watched key changed after its revision; from version 4 on, the error of a write that exceeds a limit |
+//! | all others | integer |
 
 use alloc::vec::Vec;
 use seedfast_core::codec::{Malformed, Reader, Write};

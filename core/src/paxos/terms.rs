@@ -4,6 +4,10 @@
 //! Kafka one of leader epochs. Decided values have no ballot, but a leader begins with a no-op. So a *term* here is a run of
 //! batches between two no-ops, and the slot and timestamp of its first batch identify it.
 //!
+//! The other history is recognised from version 5 on, and only if at most 15 leaders have decided writes in the slots that
+//! the replica lacks. For a machine that does not count elapsed time, an expiry between two writes counts as a further leader.
+//! It is missed if the replica's own snapshot is damaged, or if the other history began with a full journal.
+//!
 //! ```text
 //! terms: count u8 | (id u32 | end u64) ...
 //! ```

@@ -1,4 +1,4 @@
-//! Recordings of real nodes (`docs/protocols/recording.md`): `tap` writes them, `format` creates a node from one,
+//! Recordings of real nodes (`docs/operating/recording.md`): `tap` writes them, `format` creates a node from one,
 //! `causes` explains a difference, and `command` has `replay` and `show`.
 
 #[cfg(feature = "recordings")]

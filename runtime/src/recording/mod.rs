@@ -36,7 +36,7 @@
 //!
 //! The header of release 0.1.0 lacks `session_bytes` and the last row, which only the block's length shows.
 //!
-//! A protocol's recording (`docs/protocols/recording.md`) has this header instead:
+//! A protocol's recording (`docs/operating/recording.md`) has this header instead:
 //!
 //! | bytes | what |
 //! |---|---|

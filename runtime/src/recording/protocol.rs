@@ -1,4 +1,4 @@
-//! The header of the recording of a user's protocol (`docs/protocols/recording.md`).
+//! The header of the recording of a user's protocol (`docs/operating/recording.md`).
 
 use crate::codec::{Malformed, Reader, Write};
 use crate::id::{ClusterId, MAX_NODES, NodeId, PeerSet};

@@ -99,7 +99,7 @@ fn given_or_built(given: Option<&Path>, name: &str) -> TaskResult<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{markdown, raft};
+    use super::super::{markdown, raft, service};
     use super::*;
 
     #[test]
@@ -110,6 +110,17 @@ mod tests {
         let mut rest = tutorial.lines();
         for line in shown.lines().filter(|line| *line != "...") {
             assert!(rest.any(|other| other == line), "README.md shows `{line}`, and {} does not", raft::PAGE);
+        }
+    }
+
+    #[test]
+    fn the_test_of_a_service_is_an_excerpt_of_its_guide() {
+        let guide = shell::read(&shell::root().join(service::PAGE)).unwrap();
+        let shown = markdown::blocks(&text().unwrap(), "rust,ignore").concat();
+        assert!(shown.contains("Cluster::new()"), "README.md shows no test of a service");
+        let mut rest = guide.lines();
+        for line in shown.lines() {
+            assert!(rest.any(|other| other == line), "{} lacks `{line}`", service::PAGE);
         }
     }
 }

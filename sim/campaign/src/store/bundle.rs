@@ -4,6 +4,13 @@
 //! A bundle consists of a header (format, scenario, seed, what broke, the trace's hash, the build that ran it) and the
 //! explicit plan. It may be edited by hand: the header contains a hash of what is run, so that a replay detects that
 //! the recorded verdict no longer applies.
+//!
+//! Format 2 adds events, 3 a failure rate, 4 deviations and executables, 5 programs and `strike`, 6 unread files and the
+//! kind of the failure, 7 the typed plan, and 8 upgrades, ages, lies, duplicates and faults at time zero. Format 9 hashes
+//! the plan as it is written. It adds `has_judge` to the verdict, faults of the kind `branch`, `is_spaced` to triggers,
+//! `groups_exits` to the label of a request, and further numbers of a plan, whose names begin with `seedfast-`.
+//! The plan of a cluster from an earlier bundle or regression gets `seedfast-tolerates-panics-until`, so that no panic ends
+//! its run before the stored failure.
 
 pub(crate) mod legacy;
 
