@@ -7,7 +7,7 @@ use crate::sys_memory::AlignedMemory;
 use crate::sys_socket::RawAddress;
 use crate::sys_verbs::{
     CompletionChannel, ConnectionParameters, Handle, MemoryRegion, QueuePairAttributes, RawConnectionId,
-    Verbs, WorkBuffer, WorkCompletion, WorkRequest,
+    RawDeviceEvent, Verbs, WorkBuffer, WorkCompletion, WorkRequest,
 };
 use std::ffi::c_int;
 use std::io;
@@ -16,6 +16,7 @@ use std::ops::Range;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::ptr::{null, null_mut};
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The size of each buffer, and so the maximum length of a message.
 pub(crate) const MESSAGE: usize = 16 << 10;
@@ -36,6 +37,12 @@ pub(crate) const LOCAL_WRITE: c_int = 1;
 const SEND_WITH_IMMEDIATE: u32 = 3;
 pub(crate) const SEND_SIGNALED: u32 = 2;
 const SEND_INLINE: u32 = 8;
+const EVENT_CQ_ERROR: u32 = 0;
+const EVENT_DEVICE_FATAL: u32 = 8;
+
+/// The number of fatal asynchronous events so far. All connections of a device share one queue of events, and only one of
+/// them receives each (`ibv_get_async_event(3)`). Such an event is rare, so it ends all connections that are open.
+static DEVICE_FAILURES: AtomicU64 = AtomicU64::new(0);
 
 fn succeeded(result: c_int) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
@@ -44,6 +51,15 @@ fn succeeded(result: c_int) -> io::Result<()> {
 /// Like [`succeeded`], for the functions that return the error's number.
 fn posted(result: c_int) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(result.abs())) }
+}
+
+/// Like [`succeeded`], for the functions that take an event from a non-blocking descriptor. Returns whether there was one.
+fn received(result: c_int) -> io::Result<bool> {
+    match succeeded(result) {
+        Ok(()) => Ok(true),
+        Err(why) if why.kind() == io::ErrorKind::WouldBlock => Ok(false),
+        Err(why) => Err(why),
+    }
 }
 
 pub(crate) fn created<T>(pointer: *mut T) -> io::Result<*mut T> {
@@ -127,13 +143,18 @@ impl RdmaId {
         })
     }
 
-    /// Returns the next event, if there is one.
+    /// Returns the next event, if there is one. A channel that cannot be read reports [`RdmaEvent::Ended`] at every call.
     pub(crate) fn event(&self) -> Option<RdmaEvent> {
         loop {
             let mut event = null_mut();
+            // SAFETY: the channel is valid.
+            match received(unsafe { (self.verbs.rdma_get_cm_event)(self.channel, &raw mut event) }) {
+                Ok(true) => {}
+                Ok(false) => return None,
+                Err(_) => return Some(RdmaEvent::Ended),
+            }
             // SAFETY: the event and its private data are valid until they are acknowledged, and not used afterwards.
             let (kind, id, bytes) = unsafe {
-                succeeded((self.verbs.rdma_get_cm_event)(self.channel, &raw mut event)).ok()?;
                 let ConnectionParameters { private_data, private_length, .. } = (*event).parameters;
                 let bytes = match private_data.is_null() {
                     true => Vec::new(),
@@ -191,6 +212,8 @@ pub(crate) struct QueuePair {
     queue: Handle,
     inline: usize,
     memory: AlignedMemory,
+    /// [`DEVICE_FAILURES`] when it was created.
+    earlier_failures: u64,
 }
 
 impl QueuePair {
@@ -198,7 +221,8 @@ impl QueuePair {
     pub(crate) fn new(id: RdmaId, sends: usize, receives: usize, buffers: usize) -> io::Result<Self> {
         let (verbs, memory) = (id.verbs, AlignedMemory::new(buffers * MESSAGE));
         let (domain, region, channel, queue) = (null_mut(), null_mut(), null_mut(), null_mut());
-        let mut pair = QueuePair { id, domain, region, channel, queue, inline: 0, memory };
+        let earlier_failures = DEVICE_FAILURES.load(Ordering::Relaxed);
+        let mut pair = QueuePair { id, domain, region, channel, queue, inline: 0, memory, earlier_failures };
         // SAFETY: each object is created from valid ones. Dropping the pair destroys those that exist, before the memory.
         unsafe {
             let context = (*pair.id.raw).verbs;
@@ -259,6 +283,40 @@ impl QueuePair {
     pub(crate) fn notifications(&self) -> io::Result<Rc<OwnedFd>> {
         // SAFETY: the channel is valid.
         watch(unsafe { (*self.channel).descriptor })
+    }
+
+    /// Returns a descriptor that is readable when the device has an asynchronous event. It has to be called before
+    /// [`Self::take_device_events`].
+    pub(crate) fn device_events(&self) -> io::Result<Rc<OwnedFd>> {
+        // SAFETY: the id keeps the context of its device open.
+        watch(unsafe { (*(*self.id.raw).verbs).events })
+    }
+
+    /// Takes the asynchronous events of the device, which the kernel would otherwise queue without a bound.
+    ///
+    /// Only a failed device or completion queue needs an action, because no completion reports it. A failed queue pair
+    /// flushes its requests, and requests on a failed port time out.
+    pub(crate) fn take_device_events(&self) {
+        let (verbs, mut event) = (self.id.verbs, RawDeviceEvent::default());
+        loop {
+            // SAFETY: the id keeps the context of its device open.
+            match received(unsafe { (verbs.ibv_get_async_event)((*self.id.raw).verbs, &raw mut event) }) {
+                // SAFETY: each event is acknowledged once, and the object that it names cannot be destroyed until then.
+                Ok(true) => unsafe { (verbs.ibv_ack_async_event)(&raw mut event) },
+                Ok(false) => return,
+                // The device was removed.
+                Err(_) => break,
+            }
+            if [EVENT_CQ_ERROR, EVENT_DEVICE_FATAL].contains(&event.kind) {
+                break;
+            }
+        }
+        DEVICE_FAILURES.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Whether [`Self::take_device_events`] of any queue pair has met a failure since this one was created.
+    pub(crate) fn has_device_failed(&self) -> bool {
+        DEVICE_FAILURES.load(Ordering::Relaxed) != self.earlier_failures
     }
 
     /// Discards the last notification, and asks for one at the next completion.

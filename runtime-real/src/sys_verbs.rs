@@ -19,6 +19,18 @@ pub(crate) struct VerbsContext {
     between: [Handle; 12],
     pub(crate) post_send: unsafe extern "C" fn(Handle, *mut WorkRequest, *mut *mut WorkRequest) -> c_int,
     pub(crate) post_recv: unsafe extern "C" fn(Handle, *mut WorkRequest, *mut *mut WorkRequest) -> c_int,
+    after: [Handle; 5],
+    commands: c_int,
+    /// The descriptor of the device's asynchronous events.
+    pub(crate) events: c_int,
+}
+
+/// `ibv_async_event`.
+#[repr(C)]
+#[derive(Default)]
+pub(crate) struct RawDeviceEvent {
+    element: Handle,
+    pub(crate) kind: u32,
 }
 
 /// `rdma_cm_id`.
@@ -119,6 +131,7 @@ pub(crate) struct WorkCompletion {
 const _: () = {
     use std::mem::offset_of;
     assert!(offset_of!(VerbsContext, poll_cq) == 96 && offset_of!(VerbsContext, post_send) == 208);
+    assert!(offset_of!(VerbsContext, events) == 268 && size_of::<RawDeviceEvent>() == 16);
     assert!(offset_of!(RawConnectionId, addresses) == 32 && offset_of!(RawConnectionEvent, parameters) == 24);
     assert!(size_of::<ConnectionParameters>() == 24 && size_of::<QueuePairAttributes>() == 64);
     assert!(size_of::<WorkRequest>() == 128 && size_of::<WorkCompletion>() == 48);
@@ -166,6 +179,8 @@ functions! {
     rdma_destroy_qp(Id);
     ibv_get_device_list(*mut c_int) -> Handle;
     ibv_free_device_list(Handle);
+    ibv_get_async_event(*mut VerbsContext, *mut RawDeviceEvent) -> c_int;
+    ibv_ack_async_event(*mut RawDeviceEvent);
     ibv_alloc_pd(*mut VerbsContext) -> Handle;
     ibv_dealloc_pd(Handle) -> c_int;
     ibv_reg_mr(Handle, *mut u8, usize, c_int) -> *mut MemoryRegion;

@@ -4,7 +4,7 @@
 
 use super::{explain, open_alone};
 use crate::machine::Machine;
-use crate::rdma::{OneSidedInputs, OpenGrant, QueuedWrite, RegionWriter};
+use crate::rdma::{GrantConnection, OneSidedInputs, OpenGrant, QueuedWrite, RegionWriter};
 use crate::sys_nvm::Mapping;
 use seedfast_boundary::nvm::{self, DirtyLines};
 use seedfast_boundary::storage::{Chain, Completion, Durability, Geometry, Media, Range};
@@ -98,7 +98,14 @@ impl RegionDevice {
             Output::Grant { op, to, region, range, .. } => {
                 super::check(&self.geometry(), range.at, range.length);
                 let (memory, is_persistent) = (self.memory.clone(), self.file.is_some());
-                let grant = OpenGrant { to, memory, range, is_persistent, inputs, connection: None };
+                let grant = OpenGrant {
+                    to,
+                    memory,
+                    range,
+                    is_persistent,
+                    inputs,
+                    connection: GrantConnection::Awaited,
+                };
                 let earlier = machine.grants.borrow_mut().insert(region, grant);
                 assert!(earlier.is_none(), "region {region} was granted twice");
                 self.granted.push(region);

@@ -59,6 +59,24 @@ pub(super) struct FlowControl {
 }
 
 impl FlowControl {
+    /// Returns an empty first message, whose completion shows that the device can send, and counts it as posted.
+    ///
+    /// It needs no spare receive of its own: the other end posts that receive again before it has read or written enough
+    /// for any other empty message to follow.
+    pub(super) fn probe(&mut self) -> Option<NextMessage> {
+        if self.posted > 0 {
+            return None;
+        }
+        self.posted = 1;
+        let header = MessageHeader { credits: 0, is_end: false };
+        Some(NextMessage { number: 0, header, has_bytes: false, is_signalled: true })
+    }
+
+    /// Whether any send has completed.
+    pub(super) fn has_sent(&self) -> bool {
+        self.completed > 0
+    }
+
     /// Returns the next message, if one can and should be sent, and counts it as posted.
     pub(super) fn next(&mut self, has_unsent: bool, is_closed: bool) -> Option<NextMessage> {
         let has_bytes = has_unsent && self.spent < CREDITS;

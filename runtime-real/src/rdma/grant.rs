@@ -54,15 +54,29 @@ pub(crate) struct OpenGrant {
     pub(crate) range: Range,
     pub(crate) is_persistent: bool,
     pub(crate) inputs: Rc<OneSidedInputs>,
-    /// The registration for the one connection that this grant ever has.
-    pub(crate) connection: Option<(RegisteredRange, Rc<QueuePair>)>,
+    pub(crate) connection: GrantConnection,
 }
 
-impl Drop for OpenGrant {
+/// The one connection that a grant ever has.
+pub(crate) enum GrantConnection {
+    Awaited,
+    Open { pair: Rc<QueuePair>, _registration: RegisteredRange },
+    Ended,
+}
+
+impl GrantConnection {
+    fn uses(&self, used: &Rc<QueuePair>) -> bool {
+        matches!(self, GrantConnection::Open { pair, .. } if Rc::ptr_eq(pair, used))
+    }
+}
+
+impl Drop for GrantConnection {
     fn drop(&mut self) {
         // The card loses its access right after this, when the registration is dropped. The event of the disconnection
         // ends the task, which frees the queue pair.
-        self.connection.iter().for_each(|(_, pair)| pair.disconnect());
+        if let GrantConnection::Open { pair, .. } = self {
+            pair.disconnect();
+        }
     }
 }
 
@@ -71,8 +85,9 @@ pub(super) fn accept(machine: &Rc<Machine>, id: RdmaId, request: &[u8]) -> io::R
     let region = request.first_chunk().map(|bytes| u32::from_le_bytes(*bytes));
     let mut grants = machine.grants.borrow_mut();
     let named = region.and_then(|region| Some((region, grants.get_mut(&region)?)));
-    let (region, grant) =
-        named.filter(|(_, grant)| grant.connection.is_none()).ok_or(io::ErrorKind::NotFound)?;
+    let (region, grant) = named
+        .filter(|(_, grant)| matches!(grant.connection, GrantConnection::Awaited))
+        .ok_or(io::ErrorKind::NotFound)?;
     let pair = Rc::new(QueuePair::new(id, 1, RECEIVES, 1)?);
     let mut watch = CompletionWatch::new(machine, &pair)?;
     let registered = RegisteredRange::new(&pair, grant.memory.clone(), grant.range, true)?;
@@ -81,14 +96,15 @@ pub(super) fn accept(machine: &Rc<Machine>, id: RdmaId, request: &[u8]) -> io::R
     let length = grant.range.length as u32;
     let terms = GrantTerms { address: registered.address(), length, is_persistent: grant.is_persistent };
     pair.open(false, &terms.encode(), super::READS)?;
-    grant.connection = Some((registered, pair.clone()));
+    grant.connection = GrantConnection::Open { pair: pair.clone(), _registration: registered };
     let (from, inputs, host) = (grant.to, grant.inputs.clone(), machine.clone());
     drop(grants);
     machine.spawn(Box::pin(poll_fn(move |cx| {
         let mut is_over = !watch.poll(&pair, cx, |event| matches!(event, RdmaEvent::Established(_)));
         let mut completions = [WorkCompletion::default(); RECEIVES];
-        let count = pair.poll(&mut completions).unwrap_or_default();
-        for completion in &completions[..count] {
+        let polled = pair.poll(&mut completions);
+        is_over |= polled.is_err();
+        for completion in &completions[..polled.unwrap_or(0)] {
             is_over |= completion.status != 0 || post_receive(&pair).is_err();
             if !is_over {
                 watch.saw_completion();
@@ -101,7 +117,16 @@ pub(super) fn accept(machine: &Rc<Machine>, id: RdmaId, request: &[u8]) -> io::R
                 });
             }
         }
-        if is_over { Poll::Ready(()) } else { Poll::Pending }
+        if !is_over {
+            return Poll::Pending;
+        }
+        // Both ends have to disconnect (`rdma_disconnect(3)`), and a device cannot be removed while it has ids.
+        if let Some(grant) = host.grants.borrow_mut().get_mut(&region)
+            && grant.connection.uses(&pair)
+        {
+            grant.connection = GrantConnection::Ended;
+        }
+        Poll::Ready(())
     })));
     Ok(())
 }

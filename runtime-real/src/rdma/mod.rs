@@ -10,7 +10,7 @@ mod relisten;
 mod stream;
 mod writer;
 
-pub(crate) use grant::OpenGrant;
+pub(crate) use grant::{GrantConnection, OpenGrant};
 pub(crate) use stream::RdmaStream;
 pub(crate) use writer::{QueuedWrite, RegionWriter};
 
@@ -78,6 +78,9 @@ fn explain_rdma(address: &str, why: &io::Error) -> Error {
         Some(libc::ENODEV) => {
             Error::Unsupported(format!("no RDMA device of this machine leads to {address}"))
         }
+        Some(libc::EOPNOTSUPP) => Error::Unsupported(format!(
+            "RDMA connects to {address} but cannot send; the device has to be InfiniBand or RoCE, and not iWARP"
+        )),
         Some(libc::ENOMEM) => {
             Error::Exhausted(format!("no memory can be locked for RDMA to {address}: raise `ulimit -l`"))
         }
@@ -116,6 +119,7 @@ impl Readiness {
 struct CompletionWatch {
     machine: Rc<Machine>,
     events: Readiness,
+    device_events: Readiness,
     notifications: Readiness,
     is_armed: bool,
     /// When the last completion was taken.
@@ -124,12 +128,11 @@ struct CompletionWatch {
 
 impl CompletionWatch {
     fn new(machine: &Rc<Machine>, pair: &QueuePair) -> io::Result<Self> {
-        let (events, notifications) =
-            (Readiness::new(pair.id.events()?), Readiness::new(pair.notifications()?));
         Ok(CompletionWatch {
             machine: machine.clone(),
-            events,
-            notifications,
+            events: Readiness::new(pair.id.events()?),
+            device_events: Readiness::new(pair.device_events()?),
+            notifications: Readiness::new(pair.notifications()?),
             is_armed: false,
             active: machine.monotonic(),
         })
@@ -139,17 +142,22 @@ impl CompletionWatch {
         self.active = self.machine.monotonic();
     }
 
-    /// Passes the events to `handle`, and asks to be woken for the next completion. Returns false if that fails or
-    /// `handle` returned false. A notification is only for later completions, so the caller polls the queue afterwards.
+    /// Passes the events to `handle`, and asks to be woken for the next completion. Returns false if that fails, if the
+    /// device has failed, or if `handle` returned false. A notification is only for later completions, so the caller polls
+    /// the queue afterwards.
     fn poll(
         &mut self,
         pair: &QueuePair,
         cx: &Context<'_>,
         mut handle: impl FnMut(RdmaEvent) -> bool,
     ) -> bool {
-        let (machine, mut is_open) = (&self.machine, true);
+        let machine = &self.machine;
+        while self.device_events.poll(machine, cx).is_ready() {
+            pair.take_device_events();
+        }
+        let mut is_open = !pair.has_device_failed();
         while self.events.poll(machine, cx).is_ready() {
-            while let Some(event) = pair.id.event() {
+            while is_open && let Some(event) = pair.id.event() {
                 is_open &= handle(event);
             }
         }
@@ -206,7 +214,7 @@ async fn resolve(machine: &Rc<Machine>, address: &str) -> Result<RdmaId, Error> 
     routed.await.map_err(|why| explain_rdma(address, &why))
 }
 
-/// Opens a stream to the first address behind `address`.
+/// Opens a stream to the first address behind `address`, and checks that the device can send on it.
 pub(crate) async fn connect(machine: &Rc<Machine>, address: &str) -> Result<RdmaStream, Error> {
     let id = resolve(machine, address).await?;
     let connected = async {

@@ -3,7 +3,7 @@
 //! Reads and writes post their requests themselves. A task of the connection takes the completions and the events, and
 //! outlasts the handle until the last bytes are delivered.
 
-use super::credits::{FlowControl, MessageHeader, RECEIVES, SENDS};
+use super::credits::{FlowControl, MessageHeader, NextMessage, RECEIVES, SENDS};
 use super::{CompletionWatch, RdmaCounters};
 use crate::machine::Machine;
 use crate::runtime::RealAlarm;
@@ -30,8 +30,8 @@ enum RdmaPhase {
     Established,
     /// The handshake failed.
     Failed(io::ErrorKind),
-    /// The connection was established, and has ended since.
-    Over,
+    /// The connection was established, and has ended since. `ConnectionAborted` means that this end has broken it.
+    Over(io::ErrorKind),
 }
 
 struct RdmaConnection {
@@ -69,17 +69,22 @@ impl RdmaConnection {
     }
 
     fn is_over(&self) -> bool {
-        matches!(self.phase, RdmaPhase::Failed(_) | RdmaPhase::Over)
+        matches!(self.phase, RdmaPhase::Failed(_) | RdmaPhase::Over(_))
     }
 
     fn end(&mut self, why: io::ErrorKind) {
         if !self.is_over() {
             self.pair.disconnect();
             self.phase =
-                if self.phase == RdmaPhase::Opening { RdmaPhase::Failed(why) } else { RdmaPhase::Over };
+                if self.phase == RdmaPhase::Opening { RdmaPhase::Failed(why) } else { RdmaPhase::Over(why) };
         }
         self.has_lost |= !std::mem::take(&mut self.unsent).is_empty();
         [READER, WRITER, OWN_TASK].into_iter().for_each(|task| self.wake(task));
+    }
+
+    fn next_message(&mut self) -> Option<NextMessage> {
+        let probe = if self.is_requester { self.flow.probe() } else { None };
+        probe.or_else(|| self.flow.next(!self.unsent.is_empty(), self.is_closed))
     }
 
     /// Posts every message that flow control allows.
@@ -88,7 +93,7 @@ impl RdmaConnection {
             return self.end(io::ErrorKind::ConnectionAborted);
         }
         while self.phase == RdmaPhase::Established
-            && let Some(message) = self.flow.next(!self.unsent.is_empty(), self.is_closed)
+            && let Some(message) = self.next_message()
         {
             let first = self.unsent.as_slices().0;
             let bytes = &first[..if message.has_bytes { first.len().min(MESSAGE) } else { 0 }];
@@ -114,6 +119,9 @@ impl RdmaConnection {
         }
         if completion.id & SEND != 0 {
             self.count(|counters| counters.send_completions += 1);
+            if !self.flow.has_sent() {
+                self.wake(WRITER);
+            }
             self.flow.sent(completion.id & !SEND);
             return true;
         }
@@ -177,7 +185,7 @@ async fn drive(shared: Rc<RefCell<RdmaConnection>>, mut watch: CompletionWatch) 
         remember(&mut connection.wakers[OWN_TASK], cx);
         let is_watched = watch.poll(&pair, cx, |event| {
             connection.on_event(&event);
-            true
+            !connection.is_over()
         });
         if !is_watched {
             connection.end(io::ErrorKind::ConnectionAborted);
@@ -224,14 +232,21 @@ impl RdmaStream {
         Ok(RdmaStream(connection))
     }
 
+    /// Waits for the handshake, and for the completion of the first send. An iWARP device connects like any other, and
+    /// then refuses sends with immediate data.
     pub(super) fn poll_established(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
         let connection = &mut *self.0.borrow_mut();
         remember(&mut connection.wakers[WRITER], cx);
+        let has_sent = connection.flow.has_sent();
         match connection.phase {
             RdmaPhase::Opening => Poll::Pending,
+            RdmaPhase::Established if !has_sent => Poll::Pending,
+            RdmaPhase::Over(io::ErrorKind::ConnectionAborted) if !has_sent => {
+                Poll::Ready(Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP)))
+            }
             RdmaPhase::Failed(why) => Poll::Ready(Err(why.into())),
             // The other end may have closed or broken the stream before this task ran. Reading reports that.
-            RdmaPhase::Established | RdmaPhase::Over => Poll::Ready(Ok(())),
+            RdmaPhase::Established | RdmaPhase::Over(_) => Poll::Ready(Ok(())),
         }
     }
 }
@@ -321,7 +336,7 @@ impl Drop for RdmaStream {
         connection.dropped = Some(connection.machine.monotonic());
         // An attempt that is given up must not hold its memory for the time that a stream may linger. An accepted
         // stream completes its handshake, so that what was written to it is delivered.
-        if connection.phase == RdmaPhase::Opening && connection.is_requester {
+        if connection.is_requester && !connection.flow.has_sent() {
             connection.end(io::ErrorKind::ConnectionAborted);
         }
         connection.wake(OWN_TASK);

@@ -82,7 +82,7 @@ impl WriterState {
             _ => false,
         });
         let mut completions = [WorkCompletion::default(); 2 * POSTED];
-        let count = pair.poll(&mut completions).unwrap_or_default();
+        let Ok(count) = pair.poll(&mut completions) else { return self.end() };
         for completion in &completions[..count] {
             // Completions arrive in order. After the first failure they also come for requests that have none otherwise.
             let Some((op, is_durable)) = self.posted.pop_front_if(|_| completion.status == 0) else {

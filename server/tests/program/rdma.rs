@@ -1,0 +1,60 @@
+//! Replicas whose RDMA card connects and cannot send. `rdma_card.c` is that card, and the guest tests one that works.
+#![cfg(target_os = "linux")]
+
+use crate::common::{Cluster, program};
+use seedfast_server::launcher::ChildProcess;
+use std::process::Command;
+
+const CANNOT_SEND: &str = "but cannot send; the device has to be InfiniBand or RoCE";
+
+/// Starts three replicas on cards that have this fault.
+fn start(fault: &str, rdma: &str) -> Cluster {
+    let mut cluster = Cluster::formatted(3);
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program/rdma_card.c");
+    let library = cluster.directory.path("librdmacm.so.1");
+    assert!(
+        Command::new("cc").args(["-shared", "-fPIC", "-o", &library, source]).status().unwrap().success()
+    );
+    let (directory, list) = (cluster.directory.0.clone(), cluster.list.clone());
+    for node in &mut cluster.nodes {
+        let mut serve = node.serve_command(program(), &list);
+        serve.args(["--rdma", rdma]).env("LD_LIBRARY_PATH", &directory).env("FAULT", fault);
+        node.child =
+            Some(ChildProcess::spawn(&mut serve, &directory.join(format!("{}.log", node.id))).unwrap());
+    }
+    cluster
+}
+
+#[track_caller]
+fn falls_back(fault: &str, cause: &str) {
+    let cluster = start(fault, "prefer");
+    assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
+    cluster.wait_for_log(0, "uses TCP, because RDMA failed");
+    cluster.wait_for_log(0, cause);
+}
+
+#[test]
+fn a_card_that_refuses_sends_is_replaced_by_tcp() {
+    falls_back("refused-send", CANNOT_SEND);
+}
+
+#[test]
+fn a_failed_poll_ends_the_connection() {
+    falls_back("failed-poll", CANNOT_SEND);
+}
+
+#[test]
+fn a_fatal_event_of_the_device_ends_the_connection() {
+    falls_back("fatal-event", CANNOT_SEND);
+}
+
+#[test]
+fn a_send_that_never_completes_is_given_up() {
+    falls_back("silence", "rdma:127.0.0.1");
+}
+
+#[test]
+fn a_replica_that_requires_rdma_names_the_card_as_the_cause() {
+    let log = start("refused-send", "require").wait_for_log(0, CANNOT_SEND);
+    assert!(!log.contains("--peer-secret-file") && !log.contains("uses TCP"), "{log}");
+}
