@@ -35,6 +35,8 @@ pub fn limits(size: u64) -> Limits {
 /// Returns the configuration of a replica on a journal of `size` bytes.
 pub fn config(size: u64, group: GroupId, voters: PeerSet) -> Config {
     let mut config = Config::new(group, voters);
+    // `format` checks that a snapshot area holds these replies beside a full store.
+    config.session_bytes = Config::USUAL_SESSION_BYTES;
     // Clients go on writing while a snapshot is taken, which takes longer for a larger store. The log in memory may be
     // as long as on the device, which reports by itself when it is full.
     let log = config.log_bytes.max(limits(size).total as u64 / 8);

@@ -15,7 +15,7 @@ const MAX_DRIFT: u32 = 250_000;
 /// Maximums of [`Config::sessions`], [`Config::session_window`] and [`Config::session_bytes`].
 pub(crate) const MAX_SESSION_LIMITS: [u32; 3] = [1 << 24, 1 << 16, 1 << 30];
 
-/// The settings of one replica. [`Config::new`] returns the server's defaults. Every field may be changed afterwards,
+/// The settings of one replica. [`Config::new`] returns the defaults. Every field may be changed afterwards,
 /// because [`validate`](Config::validate) checks them before the replica starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
@@ -70,7 +70,8 @@ pub struct Config {
     pub sessions: u32,
     /// Maximum number of unacknowledged commands of one session.
     pub session_window: u32,
-    /// Maximum total size in bytes of the replies that all sessions keep for clients that retransmit a command.
+    /// Maximum total size in bytes of the replies that all sessions keep for clients that retransmit a command. A reply
+    /// above a sixteenth of it is not kept. At zero, the first leader [fits it](Config::session_bytes_in) to the snapshot areas.
     pub session_bytes: u32,
     /// The most by which the rate of any replica's monotonic clock deviates from true time, in parts per million. With
     /// such a bound, leaders hold leases and followers serve reads. At zero no guarantee depends on a clock.
@@ -113,7 +114,10 @@ impl fmt::Display for ConfigError {
 impl core::error::Error for ConfigError {}
 
 impl Config {
-    /// Returns the default settings of the server.
+    /// The [`session_bytes`](Self::session_bytes) of the server, whose smallest snapshot area has room for them.
+    pub const USUAL_SESSION_BYTES: u32 = 1 << 20;
+
+    /// Returns the default settings.
     pub const fn new(group: GroupId, voters: PeerSet) -> Self {
         Config {
             group,
@@ -143,7 +147,7 @@ impl Config {
             waiting: 4096,
             sessions: 1024,
             session_window: 64,
-            session_bytes: 1 << 20,
+            session_bytes: 0,
             clock_drift: 0,
             least_version: DEFAULT_VERSION,
             newest_version: NEWEST_VERSION,
@@ -176,7 +180,7 @@ impl Config {
             ("waiting", self.waiting.into(), 1 << 24),
             ("sessions", self.sessions.into(), MAX_SESSION_LIMITS[0].into()),
             ("session_window", self.session_window.into(), MAX_SESSION_LIMITS[1].into()),
-            ("session_bytes", self.session_bytes.into(), MAX_SESSION_LIMITS[2].into()),
+            ("session_bytes", self.session_bytes_in(0).into(), MAX_SESSION_LIMITS[2].into()),
         ];
         match limits.iter().find(|(_, value, most)| *value == 0 || value > most) {
             Some((name, ..)) => Err(ConfigError::Limit(name)),
@@ -191,10 +195,23 @@ impl Config {
         }
     }
 
+    /// Returns the limit for the replies of sessions in a group whose smallest snapshot area holds `area` bytes. That is 0
+    /// if it is unknown, or if there are no snapshots.
+    ///
+    /// No admission of commands could keep replies within an area: their lengths are known only after the decision, and an
+    /// idle client never acknowledges its last one. So the sessions keep no more than the quota always reserves for them.
+    pub fn session_bytes_in(&self, area: u64) -> u32 {
+        match (self.session_bytes, area) {
+            (0, 0) => Self::USUAL_SESSION_BYTES,
+            (0, _) => (area / 8).clamp(1, Self::USUAL_SESSION_BYTES.into()) as u32,
+            (chosen, _) => chosen,
+        }
+    }
+
     /// Maximum size in bytes of the session table in a snapshot. A snapshot area must hold it in addition to the
     /// state.
     pub fn session_table_bytes(&self) -> u64 {
-        Sessions::max_encoded_len(self.sessions, self.session_window, self.session_bytes)
+        Sessions::max_encoded_len(self.sessions, self.session_window, self.session_bytes_in(0))
     }
 
     /// Number of slots above its decided prefix in which an acceptor votes. It exceeds a leader's window, because the

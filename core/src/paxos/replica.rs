@@ -113,7 +113,7 @@ impl<M: ChunkedMachine> Replica<M> {
     /// The first invalid setting in `config`.
     pub fn new(config: Config, machine: M) -> Result<Self, ConfigError> {
         config.validate()?;
-        let mut sessions = Sessions::new(config.sessions, config.session_window, config.session_bytes);
+        let mut sessions = Sessions::new(config.sessions, config.session_window, config.session_bytes_in(0));
         if machine.is_legacy() {
             sessions.make_legacy();
         }
@@ -331,6 +331,7 @@ impl<M: ChunkedMachine> Replica<M> {
                     paxos.limits = MemberLimits::new(&paxos.acceptor, layout, window, self.smallest_area);
                     paxos.limits.stored = stored_area(storage.journal.metadata().epoch);
                     let areas = paxos.limits.capacities(&paxos.acceptor);
+                    paxos.versions.propose_session_bytes(self.config.session_bytes_in(areas.presumed));
                     if self.has_quota && areas.own > 0 {
                         snapshots.quota = Quota::new(areas, &self.service.machine);
                     }

@@ -59,7 +59,7 @@ pub(crate) struct GroupSettings {
 impl GroupSettings {
     /// Returns the settings that a replica proposes if its group has none.
     pub(crate) fn own(cluster: ClusterId, config: &Config, machine: &impl ChunkedMachine) -> Self {
-        let sessions = [config.sessions, config.session_window, config.session_bytes];
+        let sessions = [config.sessions, config.session_window, config.session_bytes_in(0)];
         let machine = machine.settings().into();
         GroupSettings { cluster, version: config.least_version, sessions, machine, is_strict: true }
     }
@@ -112,6 +112,11 @@ pub(crate) struct Versions {
 impl Versions {
     pub(crate) fn new(own: GroupSettings) -> Self {
         Versions { current: FIRST_VERSION, own, peers: [0; MAX_NODES] }
+    }
+
+    /// Sets the limit for the replies of sessions that applies if this node founds the group.
+    pub(crate) fn propose_session_bytes(&mut self, bytes: u32) {
+        self.own.sessions[2] = bytes;
     }
 
     /// The version of the group once this node's first slot as leader is applied, which raises a lower one to

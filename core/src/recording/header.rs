@@ -142,9 +142,7 @@ fn take_config(reader: &mut Reader<'_>, has_session_bytes: bool) -> Result<Confi
     ] {
         *number = reader.u32()?;
     }
-    if has_session_bytes {
-        c.session_bytes = reader.u32()?;
-    }
+    c.session_bytes = if has_session_bytes { reader.u32()? } else { Config::USUAL_SESSION_BYTES };
     for number in [&mut c.log_bytes, &mut c.snapshot_slots, &mut c.snapshot_bytes, &mut c.tail_slots] {
         *number = reader.u64()?;
     }

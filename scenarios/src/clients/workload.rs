@@ -153,7 +153,7 @@ settings! {
     tail_slots = 8, "tail-slots", 0..=1_048_576, before 8, "The number of slots below a snapshot that stay in memory.";
     waiting = SHIPPED.waiting as u64, "waiting", 1..=16_777_216, before 4_096, "The maximum number of requests that wait for the window or for a read round; further ones are refused.";
     session_window = SHIPPED.session_window as u64, "session-window", 1..=65_536, before 64, "The maximum number of unacknowledged commands in one session.";
-    session_bytes = SHIPPED.session_bytes as u64, "session-bytes", 1..=1_073_741_824, before 1_048_576, "The maximum size of the replies that all sessions together keep, in bytes.";
+    session_bytes = Config::USUAL_SESSION_BYTES as u64, "session-bytes", 0..=1_073_741_824, before 1_048_576, "The maximum size of the replies that all sessions together keep, in bytes. At 0, the first leader fits it to the snapshot areas.";
     store_key = STORE.key as u64, "store-key", 1..=2_147_483_648, before 4_096, "The maximum length of a key, in bytes.";
     store_value = STORE.value as u64, "store-value", 1..=2_147_483_648, before 1_048_576, "The maximum length of a string or list element, in bytes.";
     store_list = STORE.list as u64, "store-list", 1..=2_147_483_648, before 16_777_216, "The maximum size of a list, in bytes.";
@@ -249,6 +249,7 @@ mod tests {
             batch_bytes: calm.batch_bytes,
             // As `format` founds a group.
             least_version: NEWEST_VERSION,
+            session_bytes: Config::USUAL_SESSION_BYTES,
             ..shipped
         };
         assert_eq!(calm, same);

@@ -1,6 +1,7 @@
 //! The bank under every fault, in a story, and as real processes. [`planted`] shows that bugs would be found.
 
 mod planted;
+mod replies;
 mod served;
 
 use example_bank::Bank;

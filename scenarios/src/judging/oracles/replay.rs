@@ -21,7 +21,7 @@ use crate::builds::initial_store;
 use crate::client::call::is_in_session;
 use crate::client::{Answered, SentRequest};
 use crate::old_device;
-use crate::paxos_scene::store_limits;
+use crate::paxos_scene::{least_session_bytes, store_limits};
 use crate::words::short;
 use crate::workload::Workload;
 use seedfast_core::client::{Status, Verb};
@@ -207,7 +207,7 @@ impl ReferenceStore {
             Status::SessionUnknown if !request.unknown => None,
             Status::Stale => {
                 let length = request.replies.first()?.len() as u64;
-                let most = self.workload.session_bytes;
+                let most = least_session_bytes(&self.workload);
                 let may_be_gone = length > most / SHARE || self.bytes > most;
                 Some(if may_be_gone {
                     Ok(())

@@ -8,7 +8,7 @@ use seedfast_core::journal::frame::HEADER;
 use seedfast_core::journal::{Layout, Options};
 use seedfast_core::paxos::Config;
 use seedfast_core::paxos::wire::least_frame_limit;
-use seedfast_core::{Duration, Geometry, Media, NodeId};
+use seedfast_core::{Duration, Geometry, Media, NodeId, PeerSet};
 use seedfast_kv::Limits;
 use seedfast_kv::shipped::{self, SMALLEST};
 use seedfast_sim::{Formatted, Schedule};
@@ -89,6 +89,13 @@ pub(crate) fn least_capacity(workload: &Workload) -> u64 {
     let Options { copy, area, segment, segments } = format_of(workload);
     let unit = if workload.nvm == 0 { u64::from(device_of(workload, NodeId(0)).alignment) } else { copy };
     Layout { unit, copy, area, segment, segments }.area_capacity(piece_of(workload) as u32)
+}
+
+/// Returns the lowest limit for the replies of sessions that the first leader may have chosen.
+pub(crate) fn least_session_bytes(workload: &Workload) -> u64 {
+    let session_bytes = workload.session_bytes as u32;
+    let config = Config { session_bytes, ..Config::new(GROUP, PeerSet::EMPTY) };
+    config.session_bytes_in(least_capacity(workload)).into()
 }
 
 /// Returns the geometry of the device of node `node`.

@@ -11,6 +11,7 @@ use crate::sampler::{Sketch, shared};
 use crate::story::{Story, StorySettings};
 use crate::workload;
 use seedfast_core::machine::{BoxedMachine, Buffered, ChunkedMachine, StateMachine};
+use seedfast_core::paxos::Config;
 use seedfast_core::random::Random;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Plan, PlanNumbers, Scenario, Scene};
@@ -22,6 +23,8 @@ pub const LONGEST_REQUEST: usize = 1 << 10;
 pub const LONGEST_SNAPSHOT: usize = 128 << 10;
 /// Maximum length of an initial state that fits the single snapshot piece of an [old device](crate::old_device).
 const LONGEST_ON_OLD_DEVICE: usize = 512;
+/// The [`Config::session_bytes`] that the first leader fits to the snapshot areas.
+const FITTED_SESSION_BYTES: u64 = 0;
 /// One request in this many is corrupted, because a server accepts any bytes from its clients.
 const CORRUPTED: u64 = 32;
 
@@ -149,6 +152,10 @@ impl<M> Scenario for Replicated<M> {
         if initial.len() > LONGEST_ON_OLD_DEVICE {
             sketch.workload.first_slot = 0;
         }
+        // The areas are far smaller than a server's, and are not dimensioned for the replies of this machine.
+        if sketch.workload.session_bytes == u64::from(Config::USUAL_SESSION_BYTES) {
+            sketch.workload.session_bytes = FITTED_SESSION_BYTES;
+        }
         if is_shared { shared::plan(sketch, seed, Sketch::plan) } else { sketch.plan() }
     }
 
@@ -158,7 +165,8 @@ impl<M> Scenario for Replicated<M> {
 
     fn calm(&self) -> PlanNumbers {
         // With less padding, the devices could be too small for the state, which is another failure.
-        workload::Workload { padding: LONGEST_REQUEST as u64, ..workload::calm() }.to_plan()
+        let padding = LONGEST_REQUEST as u64;
+        workload::Workload { padding, session_bytes: FITTED_SESSION_BYTES, ..workload::calm() }.to_plan()
     }
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {

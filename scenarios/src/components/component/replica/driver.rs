@@ -35,7 +35,8 @@ const MAX_BURSTS: usize = 20_000;
 
 /// Returns a configuration with which the requests of one burst make up one batch.
 pub(super) fn config(voters: PeerSet) -> Config {
-    Config { batch_bytes: 1 << 10, gather: Duration::ZERO, ..Config::new(HOME.group, voters) }
+    let session_bytes = Config::USUAL_SESSION_BYTES;
+    Config { batch_bytes: 1 << 10, gather: Duration::ZERO, session_bytes, ..Config::new(HOME.group, voters) }
 }
 
 /// Returns the first input of a process with this device.

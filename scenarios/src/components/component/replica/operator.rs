@@ -33,7 +33,7 @@ pub(super) fn validate(random: &mut Random) -> CaseVerdict {
         (Limit("waiting"), 1, 1 << 24, |c, n| c.waiting = n as u32),
         (Limit("sessions"), 1, 1 << 24, |c, n| c.sessions = n as u32),
         (Limit("session_window"), 1, 1 << 16, |c, n| c.session_window = n as u32),
-        (Limit("session_bytes"), 1, 1 << 30, |c, n| c.session_bytes = n as u32),
+        (Limit("session_bytes"), 0, 1 << 30, |c, n| c.session_bytes = n as u32),
         (Limit("log_bytes"), 2 * u64::from(config.batch_bytes), u64::MAX, |c, n| c.log_bytes = n),
         (Limit("clock_drift"), 0, 250_000, |c, n| c.clock_drift = n as u32),
         (Limit("newest_version"), 0, newest - 1, |c, n| c.newest_version = 1 + n as u8),
