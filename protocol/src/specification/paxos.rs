@@ -69,6 +69,8 @@ struct SpecifiedSlot<B, V> {
     /// A register changes its value, so it never has `decided`.
     is_register: bool,
     decided: Option<V>,
+    /// The ballot that has skipped phase 1. No acceptor would refuse a lower one, so there must never be one.
+    unprepared: Option<B>,
 }
 
 #[derive(Clone, Debug)]
@@ -84,7 +86,7 @@ struct SpecifiedProposal<V> {
 
 impl<B, V> Default for SpecifiedSlot<B, V> {
     fn default() -> Self {
-        SpecifiedSlot { proposals: BTreeMap::new(), is_register: false, decided: None }
+        SpecifiedSlot { proposals: BTreeMap::new(), is_register: false, decided: None, unprepared: None }
     }
 }
 
@@ -172,6 +174,7 @@ impl<B, V> PaxosSpecification<B, V> {
 impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B, V> {
     fn prepare(&mut self, ballot: B, slots: Range<u64>, rules: &mut RuleChecker<'_>) -> PaxosVerdict {
         self.require_own(&ballot, &slots, rules)?;
+        self.require_not_below_unprepared(&ballot, &slots, rules)?;
         let (node, incarnation) = (rules.node(), rules.incarnation());
         let prepares = &mut self.ballots.entry(ballot).or_default().prepares;
         let is_reused = prepares.iter().any(|(owner, earlier, begun)| {
@@ -180,6 +183,21 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
         rules.require(BEGINS_ONCE, !is_reused, || "it began this ballot before its restart".to_owned())?;
         prepares.push((node, incarnation, slots));
         Ok(())
+    }
+
+    fn require_not_below_unprepared(
+        &self,
+        ballot: &B,
+        slots: &Range<u64>,
+        rules: &mut RuleChecker<'_>,
+    ) -> PaxosVerdict {
+        let mut states = self.slots.range(slots.start..slots.end.max(slots.start));
+        let higher = states.find(|(_, state)| state.unprepared.as_ref() > Some(ballot));
+        rules.require(PROMISE_QUORUM, higher.is_none(), || {
+            let (slot, state) = higher.expect("the rule is broken");
+            let unprepared = state.unprepared.as_ref().expect("it is higher");
+            format!("the higher ballot {unprepared:?} has skipped phase 1 in slot {slot}")
+        })
     }
 
     /// Returns another node than `node` that has begun `ballot` in any of `slots`.
@@ -285,6 +303,7 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
         acceptors: PeerSet,
         rules: &mut RuleChecker<'_>,
     ) -> PaxosVerdict {
+        self.require_not_below_unprepared(ballot, &only(slot), rules)?;
         let promises = self.ballots.get(ballot).into_iter().flat_map(|phase| &phase.promises);
         let promisers = promises.filter(|(_, slots)| slots.contains(&slot)).map(|(node, _)| *node).collect();
         let promisers = if acceptors == PeerSet::one(rules.node()) { acceptors } else { promisers };
@@ -299,9 +318,13 @@ impl<B: Ord + Clone + Debug, V: PartialEq + Clone + Debug> PaxosSpecification<B,
         let mut lower = state.proposals.range(..ballot).rev().peekable();
         // A fixed first leader may skip phase 1, because there is no lower ballot to ask about.
         let is_first = precedes_all_prepared && lower.peek().is_none();
-        rules.require(PROMISE_QUORUM, is_first || meets_every_majority(promisers, acceptors), || {
+        let is_prepared = meets_every_majority(promisers, acceptors);
+        rules.require(PROMISE_QUORUM, is_first || is_prepared, || {
             format!("its ballot has the promises of {promisers:?} in this slot")
         })?;
+        if is_first && !is_prepared {
+            state.unprepared = Some(ballot.clone());
+        }
         let mut unbound = promisers;
         let binding = lower.take_while(|(_, proposal)| proposal.value != *adopted).find(|(_, proposal)| {
             unbound = unbound.and_not(proposal.binding_voters());

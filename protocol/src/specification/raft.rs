@@ -207,7 +207,9 @@ impl RaftSpecification {
         let founders = VoterSet { index: 0, voters: rules.founders(), outgoing: PeerSet::EMPTY };
         let first_voters = self.first_voters.unwrap_or(founders);
         let votes = self.voters(term, rules.node()).map(|(voter, _)| voter).collect();
-        (self.tree.branch(rules.node(), log, first_voters, rules.at()), votes)
+        let mut won = self.tree.branch(rules.node(), log, first_voters, rules.at());
+        won.note_candidacy(self.own(rules).committed.index);
+        (won, votes)
     }
 
     /// Sections 5.2 and 5.4.1, with Election Safety and Leader Completeness of figure 3.
@@ -445,6 +447,11 @@ impl RaftSpecification {
         // A read under a lease counts no voters.
         if rules.is_on("confirms a read with a quorum") {
             rules.require("counts the latest voters", state.has_latest_quorum(followers, due), describe)?;
+            rules.require(
+                "applies a committed change",
+                state.has_applied_quorum(followers, due),
+                describe,
+            )?;
         }
         let successor =
             self.tree.after(term).find(|(_, later)| later.elected < read.not_before).map(|(later, _)| later);
@@ -463,7 +470,7 @@ impl RaftSpecification {
 /// Checks the quorum of an election, or of the commit of `index`.
 ///
 /// A change counts as soon as it is in the log (section 6). Some variants wait until it is applied, so `rule` also accepts
-/// the voters before the latest change, and a rule of its own demands the latest.
+/// the voters before the latest change. One rule of its own demands the latest at once, and another after the commit.
 fn require_quorum(
     rule: &str,
     state: &LeaderTerm,
@@ -475,5 +482,8 @@ fn require_quorum(
     let describe =
         || format!("the voters are {}, and it has the durable support of {nodes:?}{hint}", state.voters());
     rules.require(rule, state.has_quorum(nodes), describe)?;
-    rules.require("counts the latest voters", state.has_latest_quorum(nodes, index), describe)
+    rules.require("counts the latest voters", state.has_latest_quorum(nodes, index), describe)?;
+    // Without `rule`, quorums need not be majorities.
+    let is_applied = state.has_applied_quorum(nodes, index) || !rules.is_on(rule);
+    rules.require("applies a committed change", is_applied, describe)
 }

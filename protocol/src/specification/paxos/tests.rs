@@ -191,6 +191,15 @@ fn only_the_lowest_ballot_skips_phase_one() {
 }
 
 #[test]
+fn no_lower_ballot_follows_one_that_has_skipped_phase_one() {
+    let mut story = PaxosStory::new();
+    story.allow(0, proposes(5, 0, 'a'));
+    story.forbid(1, proposes(3, 0, 'b'), PROMISE_QUORUM).forbid(1, prepares(3, ALL), PROMISE_QUORUM);
+    // Each slot may have a first leader of its own.
+    story.allow(1, proposes(3, 1, 'b')).allow(2, prepares(4, 1..2)).elect(2, 6, &[1, 2]);
+}
+
+#[test]
 fn a_decision_needs_a_majority_in_one_ballot() {
     let mut story = PaxosStory::new();
     story.elect(0, 1, &[0, 1]).allow(0, proposes(1, 0, 'a')).allow(0, votes(1, 0));

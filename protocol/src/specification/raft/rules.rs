@@ -20,6 +20,7 @@ pub(super) const NAMES: &[&str] = &[
     "recovers its term and vote",
     "recovers acknowledged entries",
     "counts the latest voters",
+    "applies a committed change",
     "changes members one at a time",
     "commits before it changes members",
     "old and new quorums overlap",

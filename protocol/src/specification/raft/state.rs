@@ -109,6 +109,8 @@ pub(super) struct LeaderTerm {
     is_commit_local: bool,
     /// All voters in the leader's log, oldest first.
     configurations: Vec<VoterSet>,
+    /// The leader's last index at the time when it could apply the latest change, which is committed and in its durable log.
+    change_applicable_at: Option<u64>,
     /// For each node, the highest index that it has acknowledged, and the number of its latest response.
     responses: Vec<(u64, u64)>,
     /// The nodes that have appended an entry of this term, or responded in it.
@@ -157,6 +159,27 @@ impl LeaderTerm {
         self.suffices(&self.voters(), nodes) || at_index.is_some_and(|voters| self.suffices(voters, nodes))
     }
 
+    /// Whether they are a quorum of the latest voters, or the leader may not have applied those when it appended `index`.
+    pub(super) fn has_applied_quorum(&self, nodes: PeerSet, index: u64) -> bool {
+        self.change_applicable_at.is_none_or(|last| index <= last) || self.suffices(&self.voters(), nodes)
+    }
+
+    /// Notes that a candidate has applied the changes up to its commit index, as it must before an election.
+    pub(super) fn note_candidacy(&mut self, committed: u64) {
+        self.change_applicable_at = (committed >= self.voters().index).then_some(0);
+    }
+
+    fn note_applicable_change(&mut self) {
+        let change = self.voters().index;
+        if self.change_applicable_at.is_some() || self.committed.index < change {
+            return;
+        }
+        let was_only_voter = self.recent_voters().any(|voters| voters.is_quorum(self.leader_alone()));
+        if was_only_voter || !self.copies(change).and(self.leader_alone()).is_empty() {
+            self.change_applicable_at = Some(self.last.index);
+        }
+    }
+
     pub(super) fn note_copy(&mut self, node: NodeId) {
         self.participants = self.participants.with(node);
     }
@@ -165,6 +188,7 @@ impl LeaderTerm {
         self.note_copy(node);
         let response = of_node(&mut self.responses, node);
         *response = (response.0.max(index), now);
+        self.note_applicable_change();
     }
 
     pub(super) fn has_followers(&self) -> bool {
@@ -303,7 +327,11 @@ impl LogTree {
     }
 
     pub(super) fn change_voters(&mut self, term: u64, voters: VoterSet) {
-        self.led(term).configurations.push(voters);
+        let state = self.led(term);
+        state.configurations.push(voters);
+        state.change_applicable_at = None;
+        // An only voter may have reported the commit first.
+        state.note_applicable_change();
     }
 
     pub(super) fn commit(&mut self, term: u64, entry: LogPosition) {
@@ -312,6 +340,7 @@ impl LogTree {
         state.committed = entry;
         let is_durable = state.recent_voters().any(|voters| voters.is_quorum(copies));
         state.is_commit_local = !is_durable;
+        state.note_applicable_change();
     }
 
     /// Takes back what an only voter has committed in `term`, and lacks after a restart.

@@ -343,6 +343,58 @@ fn former_voters_confirm_no_read_that_begins_after_the_change_is_committed() {
     raft.take(&[0], grant);
 }
 
+/// Returns a Raft that counts a change once it is applied. Its only voter has committed the addition of n1 at index 2.
+fn grown_from_one_voter() -> SteppedRaft {
+    let mut raft = SteppedRaft::new(1).without("counts the latest voters");
+    raft.elect(1, &[0]);
+    raft.replicate(1, 1, &[0]);
+    raft.replicate(1, 2, &[0]);
+    raft.take(&[0], changes(2, &[0, 1], &[]));
+    raft.replicate(1, 3, &[0]);
+    raft.take(&[0], Commits { index: 2 });
+    raft
+}
+
+#[test]
+fn former_voters_commit_only_entries_from_before_the_commit_of_the_change() {
+    let mut raft = grown_from_one_voter();
+    raft.take(&[0], Commits { index: 3 });
+    raft.replicate(1, 4, &[0]);
+    raft.rejects(0, Commits { index: 4 }, "applies a committed change");
+    raft.take(&[1], appends(1, &[1, 1, 1, 1]));
+    raft.take(&[1], Acknowledges { term: 1, index: 4 });
+    raft.take(&[0], Commits { index: 4 });
+    raft.take(&[0], BeginsRead { id: 1 });
+    raft.rejects(0, GrantsRead { id: 1, index: 4 }, "applies a committed change");
+}
+
+#[test]
+fn former_voters_elect_only_a_candidate_that_has_not_committed_the_change() {
+    let mut raft = grown_from_one_voter();
+    raft.take(&[0], votes(2, 0));
+    raft.rejects(0, Leads { term: 2 }, "applies a committed change");
+    raft.take(&[0], recovers(2, Some(0), 3, 1));
+    raft.take(&[0], Leads { term: 2 });
+}
+
+#[test]
+fn a_leader_need_not_apply_a_change_before_its_own_copy_is_durable() {
+    let mut raft = SteppedRaft::led().without("counts the latest voters");
+    raft.take(&[0], changes(2, &[0, 1, 2, 3], &[]));
+    raft.take(&[2], appends(1, &[1]));
+    for index in 2..4 {
+        raft.replicate(1, index, &[1, 2]);
+        raft.take(&[0], Commits { index });
+        raft.take(&[0], appends(index + 1, &[1]));
+    }
+    raft.take(&[0], Acknowledges { term: 1, index: 2 });
+    raft.take(&[0], appends(5, &[1]));
+    raft.replicate(1, 4, &[1, 2]);
+    raft.take(&[0], Commits { index: 4 });
+    raft.replicate(1, 5, &[1, 2]);
+    raft.rejects(0, Commits { index: 5 }, "applies a committed change");
+}
+
 #[test]
 fn absurd_steps_neither_panic_nor_hang_without_the_rules() {
     let mut raft = SteppedRaft::led();
