@@ -40,6 +40,7 @@ const STEPS: &[CiStep] = &[
     ("javascript", Always(javascript::run)),
     ("python", Always(crate::python::run)),
     ("workflows", Always(crate::workflows::in_ci)),
+    ("alerts", Always(crate::alerts::in_ci)),
     ("book", Always(crate::book::in_ci)),
     ("golden", Always(|| task("golden"))),
     ("clippy", Always(clippy)),

@@ -6,6 +6,7 @@ use crate::processes::{Request, Running, Site, wait_for};
 use seedfast_node::launcher::{PATIENCE, signal};
 use seedfast_protocol::Client;
 use seedfast_protocol::prelude::*;
+use seedfast_testkit::alerts::missing_metrics;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -163,6 +164,7 @@ fn a_node_warns_from_half_of_the_limit_of_its_checkpoint() {
     let share =
         metric(address, "seedfast_checkpoint_bytes") / metric(address, "seedfast_checkpoint_bytes_limit");
     assert!((0.4..0.41).contains(&share), "{share}");
+    assert_eq!(missing_metrics("seedfast-protocol", &get(address, "/metrics")), [""; 0]);
     assert!(!status(&site, "--cluster CLUSTER", 1, "calm").contains("warning"));
     client(&site).call(&Order::Checkpoint(55)).unwrap();
     assert!(node.prints("the checkpoint takes 55 %").ends_with("`grow --size 4MiB`"));

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 const MANIFEST: &str = include_str!("../../template/Cargo.toml.in");
 const INSTRUCTIONS: &str = include_str!("../../template/AGENTS.md.in");
+const UNIT: &str = include_str!("../../template/deploy/node.service");
 const WORKFLOW: &str = ".github/workflows/simulation.yml";
 
 /// Maximum length of a name, as on crates.io.
@@ -63,12 +64,14 @@ pub(crate) fn run(args: &NewCrateArgs, console: &mut Console<'_>) -> Result<u8, 
     // The setting for a dependency with the same name would leave this crate unoptimised too.
     let manifest = MANIFEST.replace(&format!("\n{name}.opt-level = 0"), "");
     let instructions = INSTRUCTIONS.replace("@NAME@", name).replace("@MANUAL@", &dependency.manual);
+    let unit = format!("deploy/{name}.service");
     let mut files = vec![
         ("Cargo.toml", manifest.replace("@NAME@", name).replace("@SOURCE@", &dependency.keys)),
         ("src/main.rs", include_str!("../../template/src/main.rs").replace("@NAME@", name)),
         ("src/node.rs", include_str!("../../template/src/node.rs").to_owned()),
         ("src/simulation.rs", include_str!("../../template/src/simulation.rs").to_owned()),
         ("AGENTS.md", instructions),
+        (&unit, UNIT.replace("@NAME@", name)),
         (".gitignore", "/target\n/seedfast-failures\n".to_owned()),
         (WORKFLOW, workflow),
     ];
@@ -86,7 +89,8 @@ pub(crate) fn run(args: &NewCrateArgs, console: &mut Console<'_>) -> Result<u8, 
 
     let mut text =
         format!("Created {shown}, with a protocol in src/node.rs and its tests in src/simulation.rs.\n");
-    text += "AGENTS.md shows a coding agent how to test another protocol.\n\n";
+    text += "AGENTS.md shows a coding agent how to test another protocol.\n";
+    text += &format!("{unit} runs a node under systemd.\n\n");
     text += &format!("  cd {shown}\n");
     text += "  cargo test            # the first build takes a few minutes\n";
     text += "  cargo run -- run      # searches further seeds\n";

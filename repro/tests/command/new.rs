@@ -56,6 +56,26 @@ fn the_instructions_for_agents_name_pages_that_exist() {
 }
 
 #[test]
+fn the_unit_of_a_crate_is_confined_like_that_of_the_store_and_systemd_accepts_it() {
+    let scratch = Scratch::new("new-unit");
+    new(scratch.path(), &["my-store"]).exits(0).prints("deploy/my-store.service");
+    let unit = read_text(scratch.file("my-store/deploy/my-store.service"));
+    // The tests of the server run nodes under the filter of that unit.
+    let store = include_str!("../../../deploy/systemd/seedfast-kv.service");
+    assert!(unit.ends_with(&store[store.find("LimitNOFILE").unwrap()..]), "{unit}");
+
+    scratch.put("my-store.service", &unit.replace("/usr/local/bin/my-store", "/bin/true"));
+    let Ok(verified) =
+        Command::new("systemd-analyze").args(["verify", &scratch.file("my-store.service")]).output()
+    else {
+        return seedfast_testkit::skip::leave_out("no systemd-analyze (Debian's package `systemd`)");
+    };
+    // An unknown setting is only a warning. Others may concern the units of this machine.
+    let warnings = String::from_utf8_lossy(&verified.stderr);
+    assert!(verified.status.success() && !warnings.contains("my-store"), "{warnings}");
+}
+
+#[test]
 fn a_crate_with_the_name_of_an_unoptimised_dependency_is_optimised() {
     let scratch = Scratch::new("new-namesake");
     new(scratch.path(), &["ron"]).exits(0);

@@ -10,6 +10,7 @@ use seedfast_core::{ClusterId, NodeId};
 use seedfast_kv::Command;
 use seedfast_server::access::Access;
 use seedfast_server::client::{Client, Failed};
+use seedfast_testkit::alerts::missing_metrics;
 use std::fs;
 use std::io::Read;
 use std::path::Path;
@@ -83,6 +84,10 @@ fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart
     assert_eq!(cluster.ask(&["SET", "large", &value]), "OK");
     cluster.wait_for_log(0, "invalid peer certificate");
     wait_for_route(&cluster, 0, "/metrics", "seedfast_peer_unreachable{peer=\"3\",cause=\"tls\"} 1");
+    let (_, metrics) = get(cluster.nodes[0].metrics, "/metrics").unwrap();
+    for group in ["seedfast-nodes", "seedfast-kv"] {
+        assert_eq!(missing_metrics(group, &metrics), [""; 0]);
+    }
     wait_until("one peer", || cluster.info(0).contains("peers_connected:1"));
     // Without authentication, a replica replies to any hello with its own.
     let (mut hello, peers) = (Vec::new(), cluster.list[2..].split('/').next().unwrap());
