@@ -18,7 +18,9 @@ fn has_ended(process: &str) -> bool {
 #[test]
 fn the_help_names_the_program_and_only_what_it_has() {
     let site = Site::new();
-    let help = site.expect("help --markdown", 0, "protocol-test-node serve --id 0");
+    // The manual page has all commands. It escapes their hyphens.
+    let help = site.expect("help --man", 0, ".SH COMMANDS").replace("\\-", "-");
+    assert!(help.contains("protocol-test-node serve --id 0"), "{help}");
     assert!(!help.contains("cluster.toml") && !help.to_lowercase().contains("cluster file"), "{help}");
     assert!(["a suite", "--pcap", "--files"].iter().all(|word| !help.contains(word)), "{help}");
     assert_eq!(help.contains("protocol-test-node why tally 7"), cfg!(feature = "sim"));

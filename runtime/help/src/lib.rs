@@ -1,4 +1,4 @@
-//! Derives a program's help, completions, manual page and reference from the definitions of its flags.
+//! Derives a program's help, completions and manual page from the definitions of its flags.
 //!
 //! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
 //!
@@ -69,8 +69,6 @@ enum HelpCommand {
         /// Print the manual page, which has all commands
         #[arg(long, conflicts_with = "command")]
         man: bool,
-        #[arg(long, hide = true)]
-        markdown: bool,
     },
 }
 
@@ -98,7 +96,6 @@ pub fn parse(program: Command, examples: &[&str], arguments: Vec<OsString>) -> R
             String::from_utf8_lossy(&script).into_owned()
         }
         HelpCommand::Help { man: true, .. } => pages::manual(program),
-        HelpCommand::Help { markdown: true, .. } => pages::markdown(program),
         HelpCommand::Help { command, .. } => return Err(help_of(program, command).into()),
     };
     Err(UsageText { text, is_error: false })

@@ -1,4 +1,4 @@
-//! Formats all commands of a program as one page, in roff or in Markdown.
+//! Formats all commands of a program as one manual page, in roff.
 
 use crate::{EXAMPLES, path_of};
 use clap::builder::StyledStr;
@@ -90,35 +90,6 @@ pub(crate) fn manual(mut program: Command) -> String {
         page += &format!(".PP\n{EXAMPLES}.nf\n{}.fi\n", roff(&section.examples));
         if section.title.is_empty() {
             page += ".SH COMMANDS\n";
-        }
-    }
-    page
-}
-
-pub(crate) fn markdown(mut program: Command) -> String {
-    program.build();
-    let mut page = String::new();
-    let mut described: Vec<(String, String)> = Vec::new();
-    for section in sections(&mut program, "").into_iter().skip(1) {
-        let example = section.examples.lines().next().unwrap_or_default().trim();
-        page += &format!("\n## {}\n\n{}.\n\n```\n{example}\n```\n", section.title, section.about);
-        let mut list = String::new();
-        let mut repeated = Vec::new();
-        for argument in section.arguments {
-            let (spelling, text) = &argument;
-            // "As above" has to mean the nearest description of that spelling.
-            if described.iter().rfind(|(earlier, _)| earlier == spelling) == Some(&argument) {
-                repeated.push(format!("`{spelling}`"));
-            } else {
-                list += &format!("- `{spelling}`: {text}\n");
-                described.push(argument);
-            }
-        }
-        if !repeated.is_empty() {
-            list += &format!("- As above: {}\n", repeated.join(", "));
-        }
-        if !list.is_empty() {
-            page.extend(["\n", &list]);
         }
     }
     page
