@@ -250,7 +250,7 @@ fn an_input_that_differs_between_processes_causes_a_warning() {
 #[test]
 fn gdb_stops_on_the_stack_of_the_program() {
     if Command::new("gdb").arg("--version").output().is_err() {
-        return eprintln!("skipped: gdb is not installed");
+        return seedfast_testkit::skip::leave_out("gdb is not installed");
     }
     assert_lines(
         &run_subject(&[("SEEDFAST", "replay 0 --gdb --node 0 --at 1us")]),

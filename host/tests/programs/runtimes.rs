@@ -11,7 +11,7 @@ sys.addaudithook(lambda event, of: event == 'compile' and of[1].startswith('/srv
 
 fn is_installed(program: &str) -> bool {
     Path::new(program).exists() || {
-        eprintln!("skipped: {program} is not installed");
+        seedfast_testkit::skip::leave_out(&format!("{program} is not installed"));
         false
     }
 }

@@ -127,7 +127,7 @@ fn a_certificate_is_reported_before_it_expires_and_allows_no_restart_afterwards(
     let expiry = now() + 10 * DAY;
     certify(&site, expiry - 365 * DAY, expiry);
     if site.client().with_credentials(Some(&site.path("pem")), None).is_err() {
-        return println!("left out: this build has no TLS");
+        return seedfast_testkit::skip::leave_out("this build has no TLS");
     }
     let node =
         site.serve_build("beacon", 0, &format!("{METRICS} --peer-ca pem --peer-cert pem --peer-key pem"));

@@ -84,9 +84,15 @@ fn kept(directory: &str) -> (serde_json::Value, Vec<(String, Vec<u8>)>) {
 
 #[test]
 fn a_repeatedly_killed_campaign_has_the_results_of_an_uninterrupted_one() {
+    // A fast machine needs a longer campaign to be killed in the middle of it.
+    assert!(["0..8000", "0..80000", "0..800000"].into_iter().any(is_killed_midway));
+}
+
+/// Compares a campaign with one that is killed until it ends. Returns whether a kill met it between two saves.
+fn is_killed_midway(seeds: &str) -> bool {
     let scratch = Scratch::new("binary-killed");
     let (whole, pieces) = (scratch.file("whole"), scratch.file("pieces"));
-    let scenarios = ["run", "toy", "toy-double-vote", "--seeds", "0..8000"];
+    let scenarios = ["run", "toy", "toy-double-vote", "--seeds", seeds];
     let arguments = [&scenarios[..], &["--keep-going", "--resume", "--jobs", "2", "--out"]].concat();
     run(&[&arguments[..], &[&whole]].concat()).exits(1);
     let mut killed_midway = 0;
@@ -109,9 +115,9 @@ fn a_repeatedly_killed_campaign_has_the_results_of_an_uninterrupted_one() {
             killed_midway += u64::from(kept["sums"]["seeds"] != 0 && kept["is_complete"] == false);
         }
     }
-    assert!(killed_midway > 0, "the campaign is too short for this test");
     assert_eq!(kept(&pieces), kept(&whole));
     run(&["merge", &pieces]).exits(1);
+    killed_midway > 0
 }
 
 /// Sends a signal as soon as the process `id` has started a worker, and returns the output of `program`.

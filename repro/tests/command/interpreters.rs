@@ -34,7 +34,7 @@ def ask(request):
 /// Returns the report of a cluster whose programs have all these files, with single spaces. Skips without the interpreter.
 fn report(name: &str, interpreter: &str, files: &[(&str, &str)], cluster: &str) -> Option<String> {
     if !Path::new(interpreter).exists() {
-        eprintln!("skipped: {interpreter} is not installed");
+        seedfast_testkit::skip::leave_out(&format!("{interpreter} is not installed"));
         return None;
     }
     let scratch = Scratch::new(name);

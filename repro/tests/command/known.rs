@@ -371,7 +371,7 @@ fn a_regression_that_exhausts_the_machine_or_does_not_end_is_not_stale() {
     let stuck = run(&format!("{RUN} -j 1 --watchdog 2s --json")).exits(1).json();
     assert_eq!(stuck["regressions"][0]["kind"], "does not end");
     if !std::path::Path::new("/usr/bin/python3").exists() {
-        eprintln!("skipped: /usr/bin/python3 is not installed");
+        seedfast_testkit::skip::leave_out("/usr/bin/python3 is not installed");
         return;
     }
     script(&scratch, "exec /usr/bin/python3 -c 'kept = b\"x\" * 80_000_000\nfor _ in range(10**15): pass'");
