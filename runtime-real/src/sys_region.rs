@@ -90,7 +90,8 @@ impl Drop for RegisteredRange {
     fn drop(&mut self) {
         // SAFETY: the region is deregistered once, before its domain is freed and its memory is unmapped.
         let result = unsafe { (self.pair.id.verbs.ibv_dereg_mr)(self.region) };
-        // A revocation relies on this. It fails only for a region with memory windows, of which there are none.
-        assert_eq!(result, 0, "the card still has access to memory that was revoked");
+        // A revocation relies on this. It fails for a region with memory windows, of which there are none, and with `EIO`
+        // for a card that was removed (`ibv_open_device(3)`).
+        assert!(matches!(result, 0 | libc::EIO), "the card still has access to memory that was revoked");
     }
 }

@@ -201,7 +201,8 @@ pub(crate) fn load() -> Result<&'static Verbs, &'static str> {
         let library = unsafe { libc::dlopen(c"librdmacm.so.1".as_ptr(), libc::RTLD_NOW) };
         if library.is_null() { None } else { look_up(library) }
     });
-    let verbs = loaded.as_ref().ok_or("RDMA needs the library librdmacm.so.1, which is not installed")?;
+    let verbs =
+        loaded.as_ref().ok_or("RDMA needs the library librdmacm.so.1, which is not installed or too old")?;
     let mut devices = 0;
     // SAFETY: the list is freed once, and not used.
     unsafe {

@@ -61,8 +61,8 @@ pub(super) struct FlowControl {
 impl FlowControl {
     /// Returns an empty first message, whose completion shows that the device can send, and counts it as posted.
     ///
-    /// It needs no spare receive of its own: the other end posts that receive again before it has read or written enough
-    /// for any other empty message to follow.
+    /// Release 0.1.7 has no spare receive for it. None is needed, because the accepting end reads a greeting before it
+    /// writes much, and has then posted that receive again.
     pub(super) fn probe(&mut self) -> Option<NextMessage> {
         if self.posted > 0 {
             return None;

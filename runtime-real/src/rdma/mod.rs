@@ -78,9 +78,6 @@ fn explain_rdma(address: &str, why: &io::Error) -> Error {
         Some(libc::ENODEV) => {
             Error::Unsupported(format!("no RDMA device of this machine leads to {address}"))
         }
-        Some(libc::EOPNOTSUPP) => Error::Unsupported(format!(
-            "RDMA connects to {address} but cannot send; the device has to be InfiniBand or RoCE, and not iWARP"
-        )),
         Some(libc::ENOMEM) => {
             Error::Exhausted(format!("no memory can be locked for RDMA to {address}: raise `ulimit -l`"))
         }
@@ -259,6 +256,8 @@ impl RdmaListener {
                 if let Some(region) = greeting.strip_prefix(grant::PROTOCOL) {
                     let _ = grant::accept(&host, request, region);
                 } else if greeting.starts_with(stream::PROTOCOL)
+                    // The requester cannot see that this end refuses to send, but it falls back after a rejection.
+                    && !host.has_refused_send.get()
                     && accepted.borrow().streams.len() < MOST_WAITING
                     && let Ok(stream) = RdmaStream::open(&host, request, false)
                 {

@@ -30,7 +30,8 @@ enum RdmaPhase {
     Established,
     /// The handshake failed.
     Failed(io::ErrorKind),
-    /// The connection was established, and has ended since. `ConnectionAborted` means that this end has broken it.
+    /// The connection was established, and has ended since. With `Unsupported`, the device has refused a send, and with
+    /// `ConnectionAborted`, this end has broken the connection in another way.
     Over(io::ErrorKind),
 }
 
@@ -99,8 +100,15 @@ impl RdmaConnection {
             let bytes = &first[..if message.has_bytes { first.len().min(MESSAGE) } else { 0 }];
             let (buffer, length) = (RECEIVES + (message.number % SENDS) as usize, bytes.len());
             let id = message.is_signalled.then_some(SEND | message.number);
-            if self.pair.send(buffer, bytes, message.header.encode(), id).is_err() {
-                return self.end(io::ErrorKind::ConnectionAborted);
+            if let Err(why) = self.pair.send(buffer, bytes, message.header.encode(), id) {
+                let is_refusal = message.number == 0
+                    && matches!(why.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP));
+                self.machine.has_refused_send.set(is_refusal);
+                return self.end(if is_refusal {
+                    io::ErrorKind::Unsupported
+                } else {
+                    io::ErrorKind::ConnectionAborted
+                });
             }
             self.count(|counters| counters.sends += 1);
             self.unsent.drain(..length);
@@ -120,6 +128,7 @@ impl RdmaConnection {
         if completion.id & SEND != 0 {
             self.count(|counters| counters.send_completions += 1);
             if !self.flow.has_sent() {
+                self.machine.has_refused_send.set(false);
                 self.wake(WRITER);
             }
             self.flow.sent(completion.id & !SEND);
@@ -241,8 +250,11 @@ impl RdmaStream {
         match connection.phase {
             RdmaPhase::Opening => Poll::Pending,
             RdmaPhase::Established if !has_sent => Poll::Pending,
+            RdmaPhase::Over(io::ErrorKind::Unsupported) => Poll::Ready(Err(io::Error::other(
+                "the device connects but cannot send; it has to be InfiniBand or RoCE, and not iWARP",
+            ))),
             RdmaPhase::Over(io::ErrorKind::ConnectionAborted) if !has_sent => {
-                Poll::Ready(Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP)))
+                Poll::Ready(Err(io::Error::other("the device connects, but its first send has failed")))
             }
             RdmaPhase::Failed(why) => Poll::Ready(Err(why.into())),
             // The other end may have closed or broken the stream before this task ran. Reading reports that.

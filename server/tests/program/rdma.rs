@@ -5,7 +5,8 @@ use crate::common::{Cluster, program};
 use seedfast_server::launcher::ChildProcess;
 use std::process::Command;
 
-const CANNOT_SEND: &str = "but cannot send; the device has to be InfiniBand or RoCE";
+const CANNOT_SEND: &str = "but cannot send; it has to be InfiniBand or RoCE";
+const SEND_FAILED: &str = "but its first send has failed";
 
 /// Starts three replicas on cards that have this fault.
 fn start(fault: &str, rdma: &str) -> Cluster {
@@ -40,12 +41,12 @@ fn a_card_that_refuses_sends_is_replaced_by_tcp() {
 
 #[test]
 fn a_failed_poll_ends_the_connection() {
-    falls_back("failed-poll", CANNOT_SEND);
+    falls_back("failed-poll", SEND_FAILED);
 }
 
 #[test]
 fn a_fatal_event_of_the_device_ends_the_connection() {
-    falls_back("fatal-event", CANNOT_SEND);
+    falls_back("fatal-event", SEND_FAILED);
 }
 
 #[test]
