@@ -228,6 +228,14 @@ impl Sessions {
     /// Replaces the three limits of [`new`](Self::new).
     pub(crate) fn set_limits(&mut self, [most, window, max_bytes]: [u32; 3]) {
         (self.most, self.window, self.max_bytes) = (most, window.into(), max_bytes.into());
+        // A group that was restored, or had version 1, may have kept more than its first settings allow.
+        self.evict_to_limit();
+    }
+
+    fn evict_to_limit(&mut self) {
+        while self.bytes > self.max_bytes {
+            self.evict_oldest_replies();
+        }
     }
 
     /// Returns the place in the table and the generation that a session's id consists of.

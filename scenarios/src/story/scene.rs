@@ -33,6 +33,7 @@ pub struct StorySettings {
 /// Returns the configuration of `node`: the server's defaults, but with election timeouts that differ between nodes.
 pub(super) fn config(nodes: u8, node: u8, settings: StorySettings) -> Config {
     let mut config = Config::new(GROUP, PeerSet::first(usize::from(nodes)));
+    config.session_bytes = Config::USUAL_SESSION_BYTES;
     config.election_min = Duration::from_millis(300 + 200 * u64::from(node));
     config.election_max = config.election_min + Duration::from_millis(20);
     // Stories refer to slots, so every command gets its own slot, and the idle mark follows each group at once.

@@ -45,9 +45,7 @@ impl Sessions {
     pub(crate) fn migrate(&mut self) {
         if self.is_legacy() {
             (self.max_bytes, self.origin) = (self.configured_bytes(), TableOrigin::Migrated);
-            while self.bytes > self.max_bytes {
-                self.evict_oldest_replies();
-            }
+            self.evict_to_limit();
         }
     }
 }

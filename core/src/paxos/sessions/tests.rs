@@ -32,6 +32,19 @@ fn a_command_executes_once_and_its_reply_is_kept_until_acknowledged() {
 }
 
 #[test]
+fn a_lower_limit_discards_the_oldest_replies_and_repeats_no_command() {
+    let mut table = Sessions::new(2, 4, 256);
+    let [older, newer] = [1, 2].map(|slot| {
+        let session = table.open(Slot(slot));
+        assert_eq!(run(&mut table, session, 1, 1, Slot(slot), b"ten bytes."), Ok(()));
+        session
+    });
+    table.set_limits([2, 4, 16]);
+    assert_eq!([older, newer].map(|session| table.reply(session, 1).is_some()), [false, true]);
+    assert_eq!(run(&mut table, older, 1, 1, Slot(3), b""), Err(NotExecuted::Duplicate));
+}
+
+#[test]
 fn commands_of_a_session_may_arrive_in_any_order_within_its_window() {
     let mut table = Sessions::new(2, 4, 256);
     let session = table.open(Slot(0));
