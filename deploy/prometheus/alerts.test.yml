@@ -68,3 +68,14 @@ tests:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 30m
         exp_samples: [{ labels: "{}", value: 22 }]
+
+  - name: conditions that last for more than a day
+    interval: 5m
+    input_series:
+      - { series: 'up{job="a",instance="1"}', values: 1 0x400 }
+      - { series: 'seedfast_ready{job="a",instance="1"}', values: 1 stale }
+      - { series: 'seedfast_recording{job="a",instance="0"}', values: 1 0x400 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing"})
+        eval_time: 26h
+        exp_samples: [{ labels: "{}", value: 2 }]

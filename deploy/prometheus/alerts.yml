@@ -4,7 +4,10 @@ groups:
   - name: seedfast-nodes
     rules:
       - alert: SeedfastNodeDown
-        expr: up == 0 and on (job, instance) last_over_time(seedfast_ready[1d])
+        # The first operand recognises a node of Seedfast, and the second keeps the alert raised beyond a day.
+        expr: >
+          up == 0 and on (job, instance)
+          (last_over_time(seedfast_ready[1d]) or ALERTS{alertname="SeedfastNodeDown"})
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -98,7 +101,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has restarted"
       - alert: SeedfastRecordingEnded
-        expr: seedfast_recording == 0 and max_over_time(seedfast_recording[1d]) == 1
+        expr: >
+          seedfast_recording == 0 and on (job, instance)
+          (max_over_time(seedfast_recording[1h]) == 1 or ALERTS{alertname="SeedfastRecordingEnded"})
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} no longer records its turns: its log has the cause"
