@@ -96,7 +96,7 @@ impl PendingObservation {
     }
 }
 
-/// Records that any operation begins, with the function and the argument that `docs/simulating/histories.md` lists for
+/// Records that any operation begins, with the function and the argument that `harness::checkers` lists for
 /// its model. The key is [`Datum::Null`] if there is only one object.
 pub fn operation(function: &str, key: impl Into<Datum>, argument: impl Into<Datum>) -> RecordedOperation {
     let process = OPERATIONS.fetch_add(1, Relaxed);

@@ -10,11 +10,12 @@
 //! # Timing
 //!
 //! Every draw depends only on the seed and on what it decides, so removing one fault leaves all other draws as they
-//! were. Faults may overlap, and of two values the later one applies. They are injected before the other events of
-//! their instant, but after the first start. At time zero, the conditions of a `Protocol`'s links and disks, its
-//! Byzantine nodes, and a crash within a first turn take effect before that start.
+//! were. Faults are injected before the other events of their instant, but after the first start. At time zero, the
+//! conditions of a `Protocol`'s links and disks, its Byzantine nodes, and a crash within a first turn take effect
+//! before that start.
 //!
-//! For a `Protocol` with `tolerates`, `"focus"` is the member that has lately sent most. Without a leader it is node 0.
+//! The target `"focus"` is the leader, or node 0 if there is none. For a `Protocol` with `tolerates`, it is the member
+//! that has lately sent most.
 //!
 //! # The network
 //!
@@ -39,8 +40,8 @@
 //! follow their node's monotonic clock, and a protocol's clients have true time.
 //!
 //! The world itself reports the violations `panic`, `livelock` (100,000 turns while no time passes), `storm`, `storage`
-//! (a breach of the rules, or more than 128 operations in flight), `boundary` (a frame above `frame_limit`) and
-//! `schedule`.
+//! (a breach of the rules of `seedfast-boundary`, or more than 128 operations in flight), `boundary` (a frame above
+//! `frame_limit`) and `schedule`.
 //!
 //! # Devices
 //!
@@ -52,8 +53,8 @@
 //! `disk-degrade` sets another `disk` while it `lasts`, and `lose-devices` cuts the power and replaces them, with an
 //! optional `restart_after`.
 //!
-//! A crash can fall between any two stores, flushes and fences, none of which can fail. At most 4,096 lines hold
-//! pending stores. `caches` selects what a power loss leaves of them: any stored value in each 8-byte word
+//! On NVM, a crash can fall between any two stores, flushes and fences, none of which can fail. At most 4,096 lines
+//! hold pending stores. `caches` selects what a power loss leaves of them: any stored value in each 8-byte word
 //! (`"relaxed-8"`, the default), a prefix of the stores to each 64-byte line (`"px86"`, as x86 guarantees), or
 //! everything (`"eadr"`).
 //!

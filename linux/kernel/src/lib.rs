@@ -48,9 +48,9 @@
 //!
 //! ## Threads
 //!
-//! A program that embeds Java, Python, Node or Ruby is preempted as that runtime is.
-//! Reports show the source line of a switch for Go,
-//! and for C, C++ and Rust with debug information.
+//! `docs/simulating/programs.md` lists where each language is preempted. A program that embeds Java, Python, Node or
+//! Ruby is preempted as that runtime is. Reports show the source line of a switch for Go, and for C, C++ and Rust with
+//! debug information.
 //!
 //! A preempted thread is held for up to 4 ms. Holds become far shorter after the heal, so that correct programs meet
 //! their timeouts. They are also shorter while they add up to more than about a tenth of the program's time.
@@ -74,8 +74,8 @@
 //! `cpuid` reports two cores of x86-64-v3 with AES and ADX, as far as your machine has them, and no SHA or AVX-512.
 //! `rdrand` and `rdseed` draw from the seed. `rdtsc` reads the monotonic clock at 1 GHz, and takes 20 to 275 ns.
 //!
-//! In an executable, a thread may wait for a mutex that it holds itself, because
-//! another thread might unlock it. That is a deadlock only if every other thread also waits for a mutex or a join.
+//! In an executable, a thread may wait for a mutex that it holds itself, because another thread might unlock it. That
+//! is a deadlock only if every other thread also waits for a mutex or a join.
 //!
 //! ## Processes and terminals
 //!

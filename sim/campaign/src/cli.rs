@@ -9,23 +9,15 @@
 //! ```
 //!
 //! Exit codes: 0 all held; 1 an invariant was violated; 2 usage or environment, or a scenario that refused its own plan
-//! or panicked before a run; 3 two runs of one seed differed; 130 and 143 interrupted by SIGINT and SIGTERM. `show` gives
-//! no verdict: 0 once the picture is written.
+//! or panicked before a run; 3 two runs of one seed differed; 130 and 143 interrupted by SIGINT and SIGTERM. `show`
+//! gives no verdict: 0 once the picture is written. `docs/simulating/ci.md` has those of each result and command.
 //!
 //! A process or a scene must not call [`std::process::exit`] (or abort): it would end the whole program with an exit
 //! code of its own and without a verdict, which nothing here can prevent. A process that cannot continue halts with
 //! `Outbox::halt`, or panics. A CI job can detect such an exit, because the last line of the output, or the object of
 //! `--json`, is missing then.
 //!
-//! On a loaded machine, `--watchdog` stretches up to tenfold.
-//!
-//! Among the exit codes, a signal outranks 3, which outranks `BROKEN`, then
-//! `REFUSED` and `INCOMPLETE`, then `DOUBTFUL`.
-//!
-//! - `shrink` and `why` exit with 0 once their file is written, with 2 if the seed breaks nothing, and with 3 if two
-//!   runs of it differ.
-//! - `check` exits with 0 for `HELD`, with 1 for `BROKEN`, `DOUBTFUL` or `UNDECIDED`, and with 2 for a malformed
-//!   history or an `UNCHECKED` one, which proves nothing.
+//! The time of `--watchdog` stretches up to tenfold on a loaded machine.
 
 #[doc(hidden)]
 pub use crate::base::identity::banner;

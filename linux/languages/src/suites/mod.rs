@@ -20,9 +20,9 @@
 //! | `go` | 1.26 | `store/redis::TestPay` | |
 //! | `cargo` | 1.95, 1.100 | `shop::orders::pays` | |
 //!
-//! `go test` and `cargo test` compile **on your machine**, and run build scripts there. They get the suite's variables
-//! `GO*`, `CGO_*`, `CARGO_*`, `RUST*` and `SQLX_OFFLINE`. The `go` or `cargo` command may follow `cd DIRECTORY &&`, but
-//! cannot contain `$(..)` or `+toolchain`. A bundle never starts a compiler, so if its binaries are missing, use
+//! `go test` and `cargo test` compile outside of the simulation, with the suite's variables `GO*`, `CGO_*`, `CARGO_*`,
+//! `RUST*` and `SQLX_OFFLINE`. The `go` or `cargo` command may follow `cd DIRECTORY &&`, but cannot contain `$(..)` or
+//! `+toolchain`. A bundle never starts a compiler, so if its binaries are missing, use
 //! `seedfast replay cluster.toml BUNDLE`. List paths that are compiled into a test, such as `CARGO_MANIFEST_DIR`, in
 //! `machine_paths`.
 //!

@@ -10,10 +10,8 @@
 //! # Long outages
 //!
 //! Many drivers give up only after a minute, so every seventh seed takes one server out of service for 90 s to 3 min.
-//! If all programs are functions and the first boot is durable, triggered crashes replace half of the rolling outages,
-//! and half of these unless you set `longest_outage`. The heal is postponed until the outage ends, or until its cost
-//! reaches 100,000 system calls. `longest_outage = "10m"` draws outages of five to ten minutes in any cluster and at
-//! any cost.
+//! The heal is postponed until the outage ends, or until its cost reaches 100,000 system calls.
+//! `longest_outage = "10m"` draws outages of five to ten minutes in any cluster and at any cost.
 //!
 //! In some clusters, such a long outage could fail a correct program. Unless you set `longest_outage`, their outage
 //! ends with `faults_for`, and is skipped if it would last under 5 s. These are the clusters with:
@@ -23,25 +21,8 @@
 //! - actions, test templates, or a `restart` policy that gives up;
 //! - a limit such as `max_memory`, or only one program.
 //!
-//! # After the clients
-//!
-//! A client that retries can hide a request that is stuck in a server. So in a third of the seeds, or a tenth if all
-//! programs are functions, servers keep running after the clients, until `settle` is over or for 2,000 events. A crash
-//! or a forbidden line then still fails the seed, but `has` and `at_end` do not see those lines. If a server rightly
-//! fails after some idle time, set `settle` below that time.
-//!
-//! Servers do not run on in a cluster with a suite, actions, `eventually`, a limit such as `max_output`, or a client that
-//! listens on a port.
-//!
-//! # Ending early
-//!
-//! The key `ends_when` is the method `ends_when_line`.
-//! The method `ends_when(|log| ..)` takes any condition on the lines, which it evaluates at
-//! the heal and after each later line. Use `log.since_heal()` if a restarted server has to print a line first.
-//!
-//! With `ends_when`, a run still continues while a server has not been ready, the deadline of an `eventually` is open,
-//! or an `at_end` or a `has` would fail. A condition that never holds is only a note, and the run has its usual length.
-//! What a server would have done wrong after the end is not seen.
+//! If all programs are functions and the first boot is durable, triggered crashes replace half of the rolling outages.
+//! They also replace half of the long outages, unless you set `longest_outage`.
 //!
 //! # Slow threads
 //!

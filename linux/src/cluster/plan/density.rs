@@ -1,4 +1,4 @@
-//! How many default faults a seed of executables has (`docs/simulating/steering.md`, "Light and dense seeds").
+//! How many default faults a seed of executables has (`docs/simulating/steering.md`, "The default faults").
 //!
 //! The density follows from the seed's place in a short cycle. So a plan depends on its seed alone, and a campaign meets
 //! every density within its first seeds, whatever its base.

@@ -1,6 +1,14 @@
 //! The conditions with which a user ends a run before its time is up (`docs/simulating/steering.md`, "Ending early").
 //!
 //! They only permit the end. The scene still waits for clients, open deadlines and the judges of the final lines.
+//!
+//! The key `ends_when` is the method `ends_when_line`. The method `ends_when(|log| ..)` takes any condition on the
+//! lines, which it evaluates at the heal and after each later line. Use `log.since_heal()` if a restarted server has to
+//! print a line first.
+//!
+//! With `ends_when`, a run still continues while a server has not been ready, the deadline of an `eventually` is open,
+//! or an `at_end` or a `has` would fail. A condition that never holds is only a note, and the run has its usual length.
+//! What a server would have done wrong after the end is not seen.
 
 use crate::cluster::Cluster;
 use seedfast_campaign::add_note;

@@ -1,7 +1,14 @@
-//! When a run ends (`docs/simulating/steering.md`, "After the clients").
+//! When a run ends.
 //!
 //! A client that retries hides a request that is stuck in a server, and is done long before that server's own timeout
 //! reports it. So some seeds have an *epilogue*, in which the servers run on without clients and without new faults.
+//!
+//! A third of the seeds have one, or a tenth if all programs are functions. It lasts until `settle` is over or for
+//! 2,000 events. A crash or a forbidden line then still fails the seed, but `has` and `at_end` do not see those lines.
+//! If a server rightly fails after some idle time, set `settle` below that time.
+//!
+//! There is no epilogue in a cluster with a suite, actions, `eventually`, a limit such as `max_output`, or a client
+//! that listens on a port.
 
 use crate::cluster::Cluster;
 use crate::kernel::ProgramRole;

@@ -44,10 +44,10 @@
 //!
 //! # The faults
 //!
-//! The array `fault` is in the order of time. The fault models give each `kind` with its fields. Further types of
-//! faults are deviations, the faults of programs (`sim/src/plan/program.rs`), and those of rules, such as `split` or
-//! `stall` (`sim/src/strike/mod.rs`). The latter have a `node`, and optionally a `rule`, `role` and `moment` that
-//! choose another node and a later time.
+//! The array `fault` is in the order of time. `docs/simulating/faults.md` gives each `kind` with its fields. Further
+//! types of faults are deviations, the faults of programs (`sim/src/plan/program.rs`), and those of rules, such as
+//! `split` or `stall` (`sim/src/strike/mod.rs`). The latter have a `node`, and optionally a `rule`, `role` and `moment`
+//! that choose another node and a later time.
 //!
 //! A rule of triggers lists in `limits` the faults that it may inject, each with its longest duration:
 //!

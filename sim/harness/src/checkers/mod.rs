@@ -57,9 +57,9 @@
 //! `cas` that failed has had no effect. If its `"error"` is `"other-value"`, or it is `ok` with the value `false`, the
 //! register must also have held another value. Each key reports one conflict.
 //!
-//! **Write each value only once.** Every read then identifies its write, and the check takes O(n log n) (figures).
-//! Repeated values, deletions and checked mismatches need a search. If that exceeds about 33 million steps, plus 256
-//! for each operation, the history fails as `undecided`. Use more keys or fewer operations then.
+//! **Write each value only once.** Every read then identifies its write, and the check takes O(n log n). Repeated
+//! values, deletions and checked mismatches need a search. If that exceeds about 33 million steps, plus 256 for each
+//! operation, the history fails as `undecided`. Use more keys or fewer operations then.
 //!
 //! # Causal consistency
 //!

@@ -20,8 +20,8 @@
 //!
 //! # Space
 //!
-//! To test a full disk, lower `disk_size` from its 128 GiB. A write beyond it is short, and the next one fails with
-//! `ENOSPC`. A disk has one inode for each 16 KiB, and only the contents of regular files take blocks.
+//! A write beyond `disk_size`, which is 128 GiB by default, is short, and the next one fails with `ENOSPC`. A disk has
+//! one inode for each 16 KiB, and only the contents of regular files take blocks.
 //!
 //! Written data takes real memory, so a run fails as `file data limit` if a node holds more than `max_file_data` (2
 //! GiB), or has written eight times as much. That includes files in memory, and 1 KiB for each name and inode. Holes,
@@ -57,6 +57,8 @@
 //!
 //! # Crashes
 //!
+//! After a power loss, the seed decides what remains of the changes that were not synced:
+//!
 //! - A file has any length that it had since its last sync. A write extends it page by page; `ftruncate` does so at
 //!   once.
 //! - Each page has any version that it had since then, independently of the others. A page that was never written back
@@ -80,7 +82,7 @@
 //! | data is durable without a sync after | never | 40 s | 65 s | 65 s |
 //!
 //! With `sync_names_with_files`, every sync keeps all earlier names, names stay in order, and no stale data appears.
-//! The models are compared with real file systems.
+//! `docs/internals/testing.md` says how the models are compared with real file systems.
 //!
 //! If a failing run lost something that ext4 keeps, it is repeated with `Ext4`. If it then holds, the failure says so
 //! and names the missing sync. Other seeds may still fail on ext4.

@@ -1,11 +1,11 @@
 //! Whether a call has just failed. Only that excuses a program's panic or failed assertion, whatever its message.
 //!
-//! Calls fail all the time under faults, so the excuse is short, and ends when the program receives data again. An error
-//! number is not the only failure: a stream may end before its reply, and a reply may be overdue or refuse the service.
+//! An error number of the network or the disk is not the only failure: a stream may end before its reply, and a reply
+//! may be overdue or refuse the service.
 //!
-//! A call has failed if it returned an error of the network or the disk, or if its reply, or the rest of it, is missing
-//! or overdue. That excuses an exit within 100 ms, or somewhat later if the program has been retrying, until it
-//! receives data again. It does not excuse the runtime's own checks, such as an index out of range or a `NameError`.
+//! Calls fail all the time under faults, so the excuse is short. It covers an exit within 100 ms, or somewhat later if
+//! the program has been retrying, and ends when the program receives data again. It never covers the checks of a
+//! language, such as an index out of range or a `NameError`.
 
 use super::connection::{ConnectionOwner, TcpConnection};
 use super::http::HttpExchange;
