@@ -36,6 +36,7 @@ use seedfast_kv::{serve_resp, serve_with_host};
 use seedfast_node::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
 use seedfast_node::lineage::IdentityGuard;
 use seedfast_node::listeners::resident_limits;
+use seedfast_node::persistence;
 use seedfast_node::screen::{process_label, screen_replicas};
 use std::fs;
 use std::io::Write;
@@ -166,6 +167,9 @@ async fn node(
     files.run(move || directory::sync(&synced)).await?;
     // Acquire everything that another process may hold (device, addresses) before the replica starts.
     let mut device = directory::open_journal(&runtime, identity.media, data).await?;
+    let (risks, checked, media) = (options.server.persistence, data.clone(), identity.media);
+    let dax = options.one_sided.clone().flatten();
+    files.run(move || risks.check(persistence::SYSFS.as_ref(), &checked, media, dax.as_deref())).await?;
     let lost = lost_journal(&options, &cluster, &identity);
     let identification = peers::identification(data, &identity, &mut device, &lost).await?;
     let own_journal = identification.journal;

@@ -20,10 +20,10 @@ use seedfast_node::{history, size};
 use seedfast_runtime::identity::{ClusterGeneration, ClusterLineage, IdentityRecord, parse_node};
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::transport::JournalId;
-use std::fs::{self, File};
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use twox_hash::XxHash3_128;
+
+pub(super) use seedfast_node::directory::replace_file;
 
 const FORMAT: IdentityFormat =
     IdentityFormat { title: "seedfast protocol data directory", owner: "this program", newest: 4 };
@@ -78,16 +78,6 @@ pub(super) struct InitialState {
 pub(super) struct JoinedNode {
     pub(super) origin: NodeOrigin,
     pub(super) address: String,
-}
-
-/// Replaces a file of a data directory durably and atomically.
-pub(super) fn replace_file(data: &Path, name: &str, text: &str) -> io::Result<()> {
-    let draft = data.join(name).with_extension("new");
-    let mut file = directory::private_file().create(true).truncate(true).open(&draft)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(draft, data.join(name))?;
-    File::open(data)?.sync_all()
 }
 
 /// Returns the directory of one node within that of a local cluster.

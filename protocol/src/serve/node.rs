@@ -18,7 +18,7 @@ use seedfast_node::exit_error::ExitError;
 use seedfast_node::security::{
     ClientRights, ObservationSink, SecureListener, SecureRuntime, authenticate_native,
 };
-use seedfast_node::{directory, history, record};
+use seedfast_node::{directory, history, persistence, record};
 use seedfast_runtime::identity::IdentityGuard;
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
 use seedfast_runtime::runtime::race::{Either, race};
@@ -104,6 +104,8 @@ impl ServedNode {
         let synced = data.clone();
         files.run(move || directory::sync(&synced)).await?;
         let mut devices = vec![directory::open_journal(&runtime, identity.media, data).await?];
+        let (risks, checked, media) = (flags.persistence, data.clone(), identity.media);
+        files.run(move || risks.check(persistence::SYSFS.as_ref(), &checked, media, None)).await?;
         let fixed = FixedValues::of(definition, &config.settings);
         let (stored, locked) = (fixed.clone(), data.clone());
         files.run(move || stored.store(&locked)).await?;

@@ -9,6 +9,7 @@ use crate::exit_error::ExitError;
 use crate::file_writer::FileWriter;
 use crate::listeners::{self, RESERVED, Visit, accept_all};
 use crate::log::LogOptions;
+use crate::persistence::PersistenceFlags;
 use crate::record::{self, RecordOptions};
 use crate::security::{
     Audience, ClientAuthenticator, ClientGate, RdmaUse, SecureListener, SecureRuntime, SecureStream,
@@ -53,6 +54,8 @@ pub struct ServerFlags {
     /// Terminate at the end of standard input, for a server that must not outlive its parent process
     #[arg(long)]
     pub with_parent: bool,
+    #[command(flatten)]
+    pub persistence: PersistenceFlags,
     #[command(flatten)]
     pub record: RecordOptions,
     #[command(flatten)]

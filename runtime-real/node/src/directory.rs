@@ -9,6 +9,7 @@ use seedfast_runtime::transport::{Identification, JournalId, REGISTRY};
 use seedfast_runtime_real::device::WriteStrategy;
 use seedfast_runtime_real::{IoBackend, Options, RealDevice, RealRuntime, device, entropy};
 use std::future::poll_fn;
+use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -73,6 +74,16 @@ pub fn private_directory() -> fs::DirBuilder {
     let mut builder = fs::DirBuilder::new();
     builder.mode(0o700);
     builder
+}
+
+/// Replaces a file of a data directory durably and atomically.
+pub fn replace_file(data: &Path, name: &str, text: &str) -> io::Result<()> {
+    let draft = data.join(name).with_extension("new");
+    let mut file = private_file().create(true).truncate(true).open(&draft)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(draft, data.join(name))?;
+    fs::File::open(data)?.sync_all()
 }
 
 /// Draws the serial of a new journal.

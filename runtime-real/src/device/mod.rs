@@ -28,9 +28,9 @@ use seedfast_boundary::output::Output;
 use seedfast_boundary::storage::{Chain, Durability, Failure, Geometry, Range, Step};
 use seedfast_runtime::runtime::{Device, Error};
 use std::fmt;
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{File, Metadata, OpenOptions, TryLockError};
 use std::io::{self, Seek, SeekFrom, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::rc::Rc;
 use std::task::{Context, Poll};
@@ -112,6 +112,16 @@ pub fn create(path: impl AsRef<Path>, capacity: u64) -> Result<(), Error> {
         let _ = std::fs::remove_file(path);
         explain(&name, &why)
     })
+}
+
+/// Returns the path within sysfs of a device, or of the device whose file system holds a file.
+pub fn sysfs_entry(found: &Metadata) -> String {
+    let (class, number) = match found.file_type() {
+        kind if kind.is_char_device() => ("char", found.rdev()),
+        kind if kind.is_block_device() => ("block", found.rdev()),
+        _ => ("block", found.dev()),
+    };
+    format!("dev/{class}/{}:{}", libc::major(number as libc::dev_t), libc::minor(number as libc::dev_t))
 }
 
 fn explain(name: &str, why: &io::Error) -> Error {
