@@ -37,6 +37,10 @@
 //! al., *Persistency Semantics of the Intel-x86 Architecture*, POPL 2020; Leblanc et al., *`PoWER` Never Corrupts*,
 //! OSDI 2025 (aligned 8-byte chunks persist independently).
 
+mod poison;
+
+pub use poison::PoisonedPages;
+
 use crate::storage::{Durability, Range, Step};
 
 /// Size in bytes of an atomic store; offsets and lengths of writes are multiples of it.

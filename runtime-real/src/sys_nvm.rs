@@ -12,7 +12,7 @@ use seedfast_boundary::nvm::{LINE, PersistentMemory, WORD};
 use seedfast_boundary::storage::Range;
 use seedfast_runtime::runtime::Error;
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::os::fd::AsRawFd;
 use std::ptr::NonNull;
 
@@ -158,6 +158,25 @@ impl Mapping {
             bytes.set_len(length);
         }
         bytes
+    }
+
+    /// Returns the offset of the first page that cannot be read. The kernel copies each page into a pipe, and reports
+    /// `EFAULT` where a load of this process would raise `SIGBUS`.
+    pub(crate) fn first_poisoned_page(&self) -> io::Result<Option<u64>> {
+        let (mut reader, writer) = io::pipe()?;
+        let page = sys_os::page_size();
+        let mut copy = vec![0; page as usize];
+        for at in (0..self.length).step_by(page as usize) {
+            let length = page.min(self.length - at);
+            let from = self.place(at, length);
+            // SAFETY: the call only reads bytes of the mapping, as `place` has checked. An empty pipe holds a page.
+            match sys_os::checked(unsafe { libc::write(writer.as_raw_fd(), from.cast(), length as usize) }) {
+                Ok(count) if count as u64 == length => reader.read_exact(&mut copy[..count])?,
+                Err(why) if why.raw_os_error() != Some(libc::EFAULT) => return Err(why),
+                Ok(_) | Err(_) => return Ok(Some(at)),
+            }
+        }
+        Ok(None)
     }
 
     fn from(start: NonNull<u8>, length: u64, write_back: WriteBack) -> Self {
@@ -329,7 +348,6 @@ mod tests {
     use seedfast_boundary::buffer::Buffer;
     use seedfast_boundary::nvm::{DirtyLines, run};
     use seedfast_boundary::storage::{Durability, Step};
-    use std::io::Read;
 
     const PAGE: u64 = 4096;
 
@@ -371,6 +389,16 @@ mod tests {
         run(&chain, Durability::Durable, &mut DirtyLines::default(), &mut mapping);
         assert_eq!(mapping.operations(), Operations { stores: 32, lines: 8, fences: 1 });
         assert_eq!(mapping.means(), WriteStrategy::Lines(instruction.name()));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_page_that_would_raise_sigbus_is_found_without_the_signal() {
+        let (file, mapping) = mapped();
+        assert_eq!(mapping.first_poisoned_page().expect("a pipe"), None);
+        // An access beyond the end of a file raises the same signal as poison.
+        file.set_len(0).expect("it can be truncated");
+        assert_eq!(mapping.first_poisoned_page().expect("a pipe"), Some(0));
     }
 
     #[test]

@@ -10,7 +10,7 @@
 use crate::id::{DeviceId, Incarnation, OperationId};
 use crate::journal::layout::GRAIN;
 use crate::outbox::Outbox;
-use crate::storage::{Chain, Durability, Geometry, Range, Step};
+use crate::storage::{Chain, Completion, Durability, Failure, Geometry, Media, Range, Step};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
@@ -28,6 +28,7 @@ type GroupOperation = (usize, OperationId);
 pub(super) struct SharedDevice {
     /// Bytes of each group.
     share: u64,
+    is_nvm: bool,
     last: OperationId,
     /// The operations of the device, each with those of the groups that it contains.
     in_flight: Vec<(OperationId, GroupOperation)>,
@@ -41,8 +42,14 @@ fn only_writes(chain: &Chain) -> bool {
 }
 
 impl SharedDevice {
-    pub(super) fn new(incarnation: Incarnation, share: u64) -> Self {
-        SharedDevice { share, last: OperationId { incarnation, number: 0 }, ..SharedDevice::default() }
+    pub(super) fn new(incarnation: Incarnation, share: &Geometry) -> Self {
+        let last = OperationId { incarnation, number: 0 };
+        SharedDevice {
+            share: share.capacity,
+            is_nvm: share.media == Media::Nvm,
+            last,
+            ..SharedDevice::default()
+        }
     }
 
     /// Returns the offset on the device of a range of a group.
@@ -103,6 +110,15 @@ impl SharedDevice {
         });
         self.syncing = Some(op);
         out.submit(op, DeviceId(0), chain, durability);
+    }
+
+    /// Returns the result for the writes that have joined a submission. On NVM, a medium error concerns only the range
+    /// that its first owner has persisted, and all writes are durable.
+    pub(super) fn result_of_joined(&self, result: Completion) -> Completion {
+        match result {
+            Completion::Failed(Failure::Media) if self.is_nvm => Completion::Done,
+            result => result,
+        }
     }
 
     /// Removes and returns the next operation of a group that the completed operation `op` contained.

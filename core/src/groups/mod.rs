@@ -79,7 +79,7 @@ impl<P: Process> Groups<P> {
     fn start(&mut self, now: Now, start: &Start, out: &mut Outbox) {
         let count = self.processes.len();
         let geometry = share(&start.devices[0], count);
-        self.device = SharedDevice::new(start.incarnation, geometry.capacity);
+        self.device = SharedDevice::new(start.incarnation, &geometry);
         for index in 0..count {
             // With equal election timeouts, the same node would win in all groups.
             let salt = mix(index as u64).to_le_bytes();
@@ -184,9 +184,10 @@ impl<P: Process> Process for Groups<P> {
             Input::Timer { id } => {
                 self.run((id.0 / TIMERS).into(), now, Input::Timer { id: TimerId(id.0 % TIMERS) }, out)
             }
-            Input::Completed { op, result } => {
+            Input::Completed { op, mut result } => {
                 while let Some((index, op)) = self.device.next_owner(op) {
                     self.run(index, now, Input::Completed { op, result: result.clone() }, out);
+                    result = self.device.result_of_joined(result);
                 }
             }
             Input::Control(command) => {

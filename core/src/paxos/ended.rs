@@ -57,6 +57,7 @@ impl HaltReason {
                 | Refusal::MetadataLost
                 | Refusal::StaleMetadata
                 | Refusal::Damage { .. }
+                | Refusal::Poisoned { .. }
                 | Refusal::Malformed { .. } => HaltCause::Lost,
                 // The error may be temporary. If it is not, no replica can use the device.
                 Refusal::Unreadable { .. } => HaltCause::Device,

@@ -94,6 +94,7 @@ pub(super) fn refused(refusal: Refusal) -> String {
         Refusal::Unreadable { offset } => {
             format!("the log's device cannot read byte {offset}: check it, then restart the process")
         }
+        Refusal::Poisoned { offset } => damaged(&format!("byte {offset} is in a poisoned page")),
         Refusal::Device => DEVICE_FAILED.into(),
     }
 }

@@ -26,6 +26,8 @@ mod nesting;
 #[cfg(feature = "serve")]
 mod old_peers;
 #[cfg(feature = "serve")]
+mod poison;
+#[cfg(feature = "serve")]
 mod processes;
 #[cfg(all(feature = "serve", feature = "recordings", debug_assertions, target_os = "linux"))]
 mod profile;

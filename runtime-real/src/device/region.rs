@@ -2,7 +2,7 @@
 //!
 //! Files on persistent memory do not qualify, because the kernel does not let a card pin their pages.
 
-use super::{explain, open_alone};
+use super::{explain, open_alone, sysfs_entry};
 use crate::machine::Machine;
 use crate::rdma::{GrantConnection, OneSidedInputs, OpenGrant, QueuedWrite, RegionWriter};
 use crate::sys_nvm::Mapping;
@@ -13,7 +13,7 @@ use seedfast_runtime::runtime::Error;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::os::unix::fs::FileTypeExt;
 use std::rc::Rc;
 
 /// The beginning of the name of a region. The path of a DAX device follows, or nothing for ordinary memory.
@@ -36,11 +36,7 @@ pub(super) struct RegionDevice {
 /// Opens a DAX device, and maps its beginning.
 fn open_dax(path: &str) -> Result<(File, Mapping), Error> {
     let found = fs::metadata(path).map_err(|why| explain(path, &why))?;
-    let entry = format!(
-        "/sys/dev/char/{}:{}",
-        libc::major(found.rdev() as libc::dev_t),
-        libc::minor(found.rdev() as libc::dev_t)
-    );
+    let entry = format!("/sys/{}", sysfs_entry(&found));
     let is_dax =
         fs::read_link(format!("{entry}/subsystem")).is_ok_and(|subsystem| subsystem.ends_with("dax"));
     if !(found.file_type().is_char_device() && is_dax) {
@@ -56,6 +52,13 @@ fn open_dax(path: &str) -> Result<(File, Mapping), Error> {
     }
     let (file, ..) = open_alone(path, false)?;
     let mapping = Mapping::new(&file, REGION_BYTES, path)?;
+    // A DAX device has no `read` that could fail instead, and no `write` that could clear the page.
+    if let Some(at) = mapping.first_poisoned_page().map_err(|why| explain(path, &why))? {
+        return Err(Error::Invalid(format!(
+            "{path} has a poisoned page at byte {at}: name another device, and if this replica has served with this \
+             one, replace the replica, because the page may have held votes"
+        )));
+    }
     Ok((file, mapping))
 }
 

@@ -2,7 +2,8 @@
 //!
 //! All decisions are made by the pure functions of `decide`; this module reads the bytes for them and writes the
 //! repairs. A small journal is read at once. Of a larger one, the log is read first and held in memory. The snapshot
-//! follows, and is verified piece by piece.
+//! follows, and is verified piece by piece. On NVM with poisoned pages, the rest of the device is read last: a poisoned
+//! page accepts only a write of all of it, so recovery has to find and clear those that later records and pieces will use.
 
 mod found;
 mod image;
@@ -25,10 +26,10 @@ use crate::codec::long;
 use crate::ensures;
 use crate::id::{DeviceId, Incarnation, OperationId};
 use crate::outbox::Outbox;
-use crate::storage::{Completion, Durability, Failure, Geometry, Range, Step as ChainStep};
+use crate::storage::{Completion, Durability, Failure, Geometry, Media, Range, Step as ChainStep};
 use image::DeviceImage;
 use reads::{CHUNK, ReadQueue, ReadResult};
-use repair::{erase, rewrite_marks};
+use repair::{clear_poison, erase, rewrite_marks};
 use snapshot::SnapshotScan;
 
 /// Maximum number of reads in flight with [`Recovery::with_read_ahead`].
@@ -75,6 +76,7 @@ enum Stage {
     Front,
     Log,
     Snapshot,
+    Unused,
     Repair,
     Done,
 }
@@ -194,8 +196,13 @@ impl Recovery {
     ) -> RecoveryStatus {
         match self.stage {
             Stage::Settle | Stage::Repair if op == self.waiting => {
-                if let Err(failure) = ended(result) {
-                    return RecoveryStatus::Failed(failure);
+                let is_nvm = self.setting.geometry.media == Media::Nvm;
+                match ended(result) {
+                    Err(Failure::Media) if is_nvm && self.stage == Stage::Settle => {
+                        self.image.has_poison = true
+                    }
+                    Err(failure) => return RecoveryStatus::Failed(failure),
+                    Ok(()) => {}
                 }
                 if self.stage == Stage::Repair {
                     self.stage = Stage::Done;
@@ -208,7 +215,7 @@ impl Recovery {
                 self.reads.push(Range { at: 0, length }, 0);
             }
             Stage::Settle | Stage::Repair | Stage::Done => return RecoveryStatus::Ignored,
-            Stage::Front | Stage::Log | Stage::Snapshot => {
+            Stage::Front | Stage::Log | Stage::Snapshot | Stage::Unused => {
                 let Some(index) = self.reads.find(op) else { return RecoveryStatus::Ignored };
                 match result {
                     Completion::Data(bytes) => self.reads.complete(index, bytes),
@@ -217,7 +224,13 @@ impl Recovery {
                 }
             }
         }
-        self.advance(&mut Receivers { record, piece }, out).unwrap_or_else(RecoveryStatus::Refused)
+        let has_poison = self.image.has_poison;
+        match self.advance(&mut Receivers { record, piece }, out) {
+            Err(Refusal::Unreadable { offset }) if has_poison => {
+                RecoveryStatus::Refused(Refusal::Poisoned { offset })
+            }
+            result => result.unwrap_or_else(RecoveryStatus::Refused),
+        }
     }
 
     /// Returns the journal, and what was found in addition to the records.
@@ -240,6 +253,7 @@ impl Recovery {
                 self.image.bad.push(range);
             }
             match (&mut self.snapshot, &self.device) {
+                _ if self.stage == Stage::Unused => {}
                 (Some(scan), Some(device)) => scan.take(&device.metadata, &bytes, &self.image.bad, to.piece),
                 _ => self.image.store(range.at, &bytes),
             }
@@ -248,6 +262,7 @@ impl Recovery {
             match self.stage {
                 Stage::Front => self.process_metadata()?,
                 Stage::Log => self.process_log(to.piece)?,
+                Stage::Snapshot if self.image.has_poison => self.read_unused()?,
                 _ => return self.decide(to.record, out),
             }
         }
@@ -328,6 +343,21 @@ impl Recovery {
         Ok(())
     }
 
+    /// Requests the bytes that no decision needs: the ends of both snapshot areas, and those after the journal.
+    fn read_unused(&mut self) -> Result<(), Refusal> {
+        let Metadata { layout, snapshot, .. } = self.device.as_ref().ok_or(Refusal::Device)?.metadata;
+        let (inactive, front) = (inactive_area(snapshot), self.image.front.len() as u64);
+        for (area, used) in
+            [(inactive, self.inactive), (1 - inactive, snapshot.map_or(0, |active| active.bytes))]
+        {
+            let length = layout.area.saturating_sub(used);
+            self.reads.push(Range { at: layout.snapshot(area) + used, length }, front);
+        }
+        self.reads.push(Range { at: 0, length: self.setting.geometry.capacity }, layout.end().max(front));
+        self.stage = Stage::Unused;
+        Ok(())
+    }
+
     /// Decides about the snapshot after everything was read, returns the records, and starts the repairs.
     fn decide(
         &mut self,
@@ -365,6 +395,9 @@ impl Recovery {
             configuration: metadata.configuration.clone(),
         };
         let mut chain = out.chain();
+        if self.image.has_poison {
+            clear_poison(&self.image.bad, &mut chain, out);
+        }
         if let Some(at) = stale {
             let mut bytes = out.buffer();
             metadata.encode(&mut bytes);

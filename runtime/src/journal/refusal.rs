@@ -74,6 +74,11 @@ pub enum Refusal {
         /// Offset in bytes from the beginning of the device.
         offset: u64,
     },
+    /// A poisoned page of NVM hides such data. That is permanent.
+    Poisoned {
+        /// Offset in bytes from the beginning of the device.
+        offset: u64,
+    },
     /// The device returned an error that is not a medium error.
     Device,
 }
@@ -92,7 +97,7 @@ impl Refusal {
             Refusal::MetadataLost | Refusal::StaleMetadata => Some(Row::MetadataLost),
             Refusal::Damage { .. } => Some(Row::Damage),
             Refusal::Malformed { .. } => Some(Row::Malformed),
-            Refusal::Unreadable { .. } => Some(Row::Unreadable),
+            Refusal::Unreadable { .. } | Refusal::Poisoned { .. } => Some(Row::Unreadable),
             Refusal::Device => None,
         }
     }
@@ -157,6 +162,11 @@ impl fmt::Display for Refusal {
             Refusal::Unreadable { offset } => write!(
                 f,
                 "byte {offset} of the device cannot be read now: start again, and if it stays so replace this replica"
+            ),
+            Refusal::Poisoned { offset } => write!(
+                f,
+                "byte {offset} of the device is in a poisoned page, which may have held data that this node needs: \
+                 replace this replica"
             ),
             Refusal::Device => f.write_str("the device could not be read: check it, then start again"),
         }

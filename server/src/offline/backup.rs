@@ -132,6 +132,17 @@ fn examine(
         eprintln!("{}: restore this backup alone, or with those of replicas that agree", machine.program());
     }
     let (mut ranges, GroupJournal(_, whole)) = (counts(&metadata, found.log.used), subject.journal(index).1);
+    // Recovery has done without an unreadable copy of the metadata or the mark, and so does a restore.
+    let is_readable = |range: &Range| {
+        let unreadable = &report.recovery.unreadable;
+        !unreadable.iter().any(|bad| bad.at < range.at + range.length && range.at < bad.at + bad.length)
+    };
+    if !is_readable(&ranges[0]) {
+        let layout = metadata.layout;
+        let copies = [0, 1].map(|copy| Range { at: layout.metadata(copy), length: layout.copy });
+        let marks = [0, 1].map(|copy| Range { at: layout.mark(copy), length: layout.unit });
+        ranges.splice(..1, copies.into_iter().chain(marks).filter(is_readable));
+    }
     ranges.iter_mut().for_each(|range| range.at += whole.at);
     let summary = format!(
         "everything below slot {} and {} votes above, {} keys, {}",

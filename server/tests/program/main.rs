@@ -13,6 +13,7 @@ mod members;
 mod native;
 mod nvm;
 mod offline;
+mod poison;
 mod rdma;
 mod readiness;
 mod recording;

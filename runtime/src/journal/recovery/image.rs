@@ -22,6 +22,8 @@ pub(super) struct DeviceImage {
     last_blank: Buffer,
     /// The ranges that could not be read.
     pub(super) bad: Vec<Range>,
+    /// Whether the device is NVM and has reported poisoned pages.
+    pub(super) has_poison: bool,
 }
 
 struct ImagePart {

@@ -1,11 +1,26 @@
-//! What recovery writes: marks that were unreadable, and zeros over records that are not part of the log.
+//! What recovery writes: marks that were unreadable, and zeros over poisoned pages and over records that are not part
+//! of the log.
 
 use crate::journal::decide::{LogEnd, LogView};
 use crate::journal::layout::Layout;
 use crate::journal::mark::{Mark, MarkCopy};
 use crate::journal::metadata::Metadata;
 use crate::outbox::Outbox;
-use crate::storage::{Chain, Step};
+use crate::storage::{Chain, Range, Step};
+
+/// Overwrites the unreadable ranges with zeros. None of them has live data, or recovery would have refused the device.
+/// Adjacent ones become one write, which then covers their poisoned pages.
+pub(super) fn clear_poison(bad: &[Range], chain: &mut Chain, out: &mut Outbox) {
+    let mut bad = bad.to_vec();
+    bad.sort_unstable_by_key(|range| range.at);
+    for adjacent in bad.chunk_by(|one, next| one.at + one.length == next.at) {
+        let mut zeros = out.buffer();
+        zeros.resize(adjacent.iter().map(|range| range.length as usize).sum(), 0);
+        chain.push(Step::Write { at: adjacent[0].at, buffer: zeros.freeze() });
+    }
+    // The other repairs may write to the same pages.
+    chain.push(Step::Barrier);
+}
 
 /// Rewrites the unreadable copies of the mark. Returns whether there was one.
 pub(super) fn rewrite_marks(
