@@ -14,13 +14,15 @@
 //! A barrier covers exactly the writes whose operation had completed before its own was submitted, and those that
 //! precede it in its own chain. (A write that landed before a process crash counts as completed.) This file holds
 //! only the state; `storage.rs` executes the chains over time. NVM has its own crash model in `disk/nvm.rs`. Damage
-//! to devices of either kind is in `disk/damage.rs`, the effects of failed operations are in `disk/failures.rs`.
+//! to devices of either kind is in `disk/damage.rs`, and poison in `disk/poison.rs`. The effects of failed operations are in
+//! `disk/failures.rs`.
 
 mod checks;
 mod damage;
 mod failures;
 mod images;
 mod nvm;
+mod poison;
 
 pub(crate) use damage::{ArmedFault, Suspect, SuspectState};
 pub(crate) use failures::{Coverage, SyncFate};
@@ -28,6 +30,7 @@ pub(crate) use failures::{Coverage, SyncFate};
 use damage::Damages;
 use images::written_in;
 use nvm::Cache;
+use poison::DevicePoison;
 use seedfast_boundary::{Buffer, Geometry, Media, OperationId, Pool, Range};
 
 /// Maximum number of volatile writes; beyond that the oldest becomes durable, as a kernel's write-back would make it.
@@ -101,6 +104,7 @@ pub(crate) struct DeviceModel {
     /// Pending stores in the caches in front of NVM.
     cache: Cache,
     damages: Damages,
+    pub(crate) poison: DevicePoison,
 }
 
 /// Maximum size of an atomic unit, in bytes, as a sanity check.
@@ -126,6 +130,7 @@ impl DeviceModel {
         self.counter = 0;
         self.cache.clear();
         self.damages.clear();
+        self.poison = DevicePoison::default();
         for (at, bytes) in contents {
             let end = at.saturating_add(bytes.len() as u64);
             assert!(end <= geometry.capacity, "formatted contents must lie within the device");

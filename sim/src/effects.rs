@@ -95,13 +95,17 @@ effects! {
     RemoteFailedApplied = "remote-failed-applied",
     /// A one-sided write found no receive with which to wake the owner's process.
     ReceivesExhausted = "receives-exhausted",
+    /// A write cleared a poisoned page of NVM through the driver.
+    PoisonCleared = "poison-cleared",
+    /// A process died because it accessed a page of NVM that was poisoned after its start.
+    BusError = "bus-error",
     /// A barrier failed.
     FailedSync = "failed-sync",
     /// A write failed.
     WriteError = "write-error",
     /// A write found the device full.
     DiskFull = "disk-full",
-    /// A read failed: a bad sector, a poisoned line, or a transient error.
+    /// A read failed: a bad sector, a poisoned page, or a transient error.
     ReadError = "read-error",
     /// Lasting damage struck a device: rot, unreadable blocks, or a misdirected or lost write.
     Damaged = "damaged",

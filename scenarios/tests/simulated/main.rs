@@ -7,6 +7,7 @@ mod costs;
 mod faults;
 mod library;
 mod pairs;
+mod poison;
 mod rdma;
 mod recording;
 mod releases;

@@ -56,7 +56,7 @@ pub(crate) struct Damages {
     /// Blocks that cannot be read, each with the time at which that ends.
     unreadable: Vec<(u64, u64)>,
     /// Every range that was made unreadable, even if it is readable again.
-    ever_unreadable: Vec<Range>,
+    pub(super) ever_unreadable: Vec<Range>,
     /// Blocks that hold wrong data, each with the cause.
     wrong: Vec<(u64, Effect)>,
 }
@@ -184,7 +184,7 @@ impl DeviceModel {
 
     /// Replaces contents as no regular write would: they are durable at once, and the order of the last write is
     /// kept.
-    fn put(&mut self, at: u64, bytes: &[u8]) {
+    pub(super) fn put(&mut self, at: u64, bytes: &[u8]) {
         self.reach(at, at + bytes.len() as u64);
         let place = at as usize..at as usize + bytes.len();
         self.visible[place.clone()].copy_from_slice(bytes);
@@ -253,9 +253,10 @@ impl DeviceModel {
     /// Whether a range can be read.
     pub(crate) fn is_readable(&self, range: Range, now: u64) -> bool {
         let block = self.block();
-        !self.damages.unreadable.iter().any(|(number, until)| {
+        let is_struck = self.damages.unreadable.iter().any(|(number, until)| {
             *until > now && number * block < range.at + range.length && range.at < (number + 1) * block
-        })
+        });
+        !is_struck && !self.poison.touches(range)
     }
 
     /// Whether a part of a range has ever been made unreadable.

@@ -27,7 +27,7 @@ pub struct Damage<'a> {
     pub device: DeviceId,
     /// Kind of damage.
     pub kind: DamageKind,
-    /// The bytes that are struck: whole sectors, on NVM whole lines.
+    /// The bytes that are struck: whole sectors, on NVM whole lines, or whole pages for poison.
     pub range: Range,
     /// Current contents of the range; empty for a device that is lost.
     pub bytes: &'a [u8],

@@ -52,6 +52,15 @@ impl Devices<'_> {
         self.all.get(usize::from(device.0)).is_some_and(|device| device.was_unreadable(self.locate(range)))
     }
 
+    /// Whether a device still has pages that were poisoned before the start of its process, and that the process could
+    /// clear. A [part](Self::part) cannot clear a page that it shares with another one.
+    pub fn has_clearable_poison(&self, device: DeviceId) -> bool {
+        self.all.get(usize::from(device.0)).is_some_and(|device| {
+            let whole = self.locate(Range { at: 0, length: device.geometry().capacity });
+            device.poison.found.touches(whole) && device.poison.found.are_covered_by(whole)
+        })
+    }
+
     /// The current contents of a device, which a process that restarts now would read.
     ///
     /// # Panics

@@ -45,6 +45,8 @@ impl StorageModel {
         }
         let submission = &mut self.submissions[s];
         submission.phase = SubmissionPhase::Executing;
+        let device = &self.nodes[usize::from(submission.node)].devices[usize::from(submission.device)];
+        submission.failed = device.poison.found.check_writes(&submission.chain).err();
         let syncs = submission.durable
             || submission.chain.iter().any(|step| matches!(step, Step::Barrier | Step::Persist(_)));
         let mut at = cx.now() + self.device_time(s, 0, false, cx);
@@ -105,9 +107,28 @@ impl StorageModel {
     #[inline(never)]
     pub(super) fn executed(&mut self, s: usize, scene: &dyn Scene, cx: &mut WorldContext) {
         self.execute(s, u64::MAX, cx);
-        let submission = &self.submissions[s];
-        self.apply_suspect_damage(usize::from(submission.node), usize::from(submission.device), scene, cx);
+        let submission = &mut self.submissions[s];
+        if submission.has_bus_error {
+            return;
+        }
+        let (n, d) = (usize::from(submission.node), usize::from(submission.device));
+        if let Err(why) = self.nodes[n].devices[d].poison.found.check_persists(&submission.chain) {
+            self.fail(s, why);
+        }
+        self.apply_suspect_damage(n, d, scene, cx);
         self.begin_report(s, cx);
+    }
+
+    /// Lets the process that starts on `n` find the poisoned pages of its devices.
+    pub(crate) fn open_devices(&mut self, n: usize) {
+        self.nodes[n].devices().iter_mut().for_each(|device| device.poison.find_latent());
+    }
+
+    /// Returns the node whose process has to die because submission `s` has accessed a poisoned page.
+    #[inline]
+    pub(crate) fn bus_error(&self, s: u32) -> Option<usize> {
+        let submission = &self.submissions[s as usize];
+        (submission.live && submission.has_bus_error).then_some(usize::from(submission.node))
     }
 
     /// Number of operations of a submission that are not executed yet.
@@ -191,6 +212,9 @@ impl StorageModel {
         for _ in 0..most {
             let submission = &mut self.submissions[s];
             let (n, d) = (usize::from(submission.node), usize::from(submission.device));
+            if submission.failed.is_some() || submission.has_bus_error {
+                return;
+            }
             let durability = submission.durability();
             let device = &mut self.nodes[n].devices[d];
             let micro = submission.lowering.next(&submission.chain, durability, device.noted());
@@ -210,6 +234,10 @@ impl StorageModel {
                 device.resume_write(open.write);
             }
             if let Some(micro) = micro {
+                if !device.poison.is_empty() {
+                    submission.has_bus_error = device.execute_with_poison(micro, &mut cx.effects).is_err();
+                    continue;
+                }
                 micro.execute(device);
             }
             if most == u64::MAX

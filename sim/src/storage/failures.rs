@@ -7,7 +7,7 @@ use crate::draw::{KeyedDraws, Purpose};
 use crate::effects::Effect;
 use crate::scene::{Damage, DamageKind, Formatted, Scene};
 use crate::schedule::{Atlas, Fault, Place};
-use seedfast_boundary::{DeviceId, Failure, Geometry, NodeId, Range, Step};
+use seedfast_boundary::{DeviceId, Failure, Geometry, Media, NodeId, Range, Step};
 
 /// Numbers of the draws for a step of an operation.
 mod draw {
@@ -287,15 +287,25 @@ impl StorageModel {
         cx: &mut WorldContext,
     ) {
         let transient = lasts.is_some();
-        let Some((range, _)) = self.find_place((n, d), place, DamageKind::Unreadable, transient, scene, cx)
+        let Some((range, draws)) =
+            self.find_place((n, d), place, DamageKind::Unreadable, transient, scene, cx)
         else {
             return;
         };
         let until = lasts.map_or(u64::MAX, |lasts| cx.now().saturating_add(lasts));
-        self.nodes[n].devices[d].mark_unreadable(range, until);
+        if !transient && self.has_page_poison(n, d) {
+            self.nodes[n].devices[d].poison_pages(range, draws);
+        } else {
+            self.nodes[n].devices[d].mark_unreadable(range, until);
+        }
         if lasts.is_none() {
             self.damages_node(n, cx);
         }
+    }
+
+    /// Whether a lasting read error of this device is a poisoned page.
+    fn has_page_poison(&self, n: usize, d: usize) -> bool {
+        self.disk.poisons_pages && self.nodes[n].devices[d].geometry().media == Media::Nvm
     }
 
     /// Chooses the blocks that damage strikes, if there are any and the atlas allows it.
@@ -323,7 +333,13 @@ impl StorageModel {
                     (range.length > 0 && device.is_at_rest(range)).then_some(range)
                 }
             };
-            let Some(range) = range else { break };
+            let Some(mut range) = range else { break };
+            if kind == DamageKind::Unreadable && !transient && self.has_page_poison(n, d) {
+                range = device.whole_pages(range);
+                if !device.is_at_rest(range) {
+                    continue;
+                }
+            }
             let later = device.has_later(range);
             if transient || self.atlas_allows(n, d, kind, range, later, scene) {
                 return Some((range, draws));

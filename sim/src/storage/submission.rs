@@ -51,6 +51,8 @@ pub(super) struct Submission {
     pub(super) open: Option<OpenWrite>,
     /// On NVM, whether one of its fences has taken effect.
     pub(super) fenced: bool,
+    /// On NVM, whether it has accessed a page that was poisoned after the start of its process.
+    pub(super) has_bus_error: bool,
 }
 
 impl Submission {

@@ -2,11 +2,16 @@
 
 use super::World;
 use crate::context::{MessageInTransit, QueuedEvent, StreamPayload};
+use crate::effects::Effect;
 use crate::rdma::{RdmaEnds, RemoteEvent};
 use crate::scene::Scene;
+use crate::schedule::{Loss, Nanos};
 use crate::storage::{FinishedOperation, Milestone};
 use crate::trace::encode::Carried;
 use seedfast_boundary::{GroupId, Input, Kind, NodeId};
+
+/// The time after which a supervisor restarts a process that has died of `SIGBUS`, as systemd does by default.
+const RESTART_AFTER_BUS_ERROR: Nanos = 100_000_000;
 
 impl World {
     #[inline(always)]
@@ -87,6 +92,9 @@ impl World {
             self.storage.on_event(s, generation, milestone, scene, &self.nodes, &mut self.cx)
         {
             self.completed(finished, scene);
+        } else if let Some(n) = self.storage.bus_error(s) {
+            self.cx.effects.count(Effect::BusError);
+            self.crash(n, Loss::Process, Some(RESTART_AFTER_BUS_ERROR), 0, scene);
         }
     }
 

@@ -41,6 +41,7 @@ impl World {
         };
         self.cx.status.attribute_panics(None);
         let incarnation = self.nodes[n].begin_incarnation(process);
+        self.storage.open_devices(n);
         let start = Start {
             incarnation,
             entropy: self.cx.keys.entropy(id.0, incarnation.0),

@@ -237,7 +237,7 @@ fn a_read_may_find_a_write_in_flight_stored_in_part() {
 }
 
 #[test]
-fn reads_of_a_poisoned_line_fail_until_it_is_rewritten() {
+fn in_a_stored_plan_reads_of_a_poisoned_line_fail_until_it_is_rewritten() {
     fn rewriter(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
         report_read(toy, &input, out);
         match input {
@@ -270,6 +270,72 @@ fn reads_of_a_poisoned_line_fail_until_it_is_rewritten() {
     assert_eq!(stage.bytes_of(0), [b"unreadable".to_vec(), b"unreadable".to_vec(), vec![1], vec![3, 3]]);
     assert_eq!(count(&outcome, Effect::ReadError), 2);
     assert_eq!(count(&outcome, Effect::Damaged), 1);
+}
+
+/// Returns a schedule in which byte 4100 of node 0 is poisoned at 20 ms, as a user's edit would add it.
+fn poisoned() -> Schedule {
+    let place = Place::Range { at: 4100, length: 1 };
+    let fault = Fault::Unreadable { target: Target::Node(0), device: 0, place, lasts: None };
+    let mut schedule = calm(3);
+    schedule.edit(|schedule| *schedule = with(schedule.clone(), 20 * MS, fault));
+    schedule
+}
+
+/// Reports how a read or a submission ended.
+fn report_result(toy: &Toy, input: &Input, out: &mut Outbox) {
+    match input {
+        Input::Completed { result: Completion::Data(bytes), .. } => toy.report(out, &unit_bytes(bytes, 8)),
+        Input::Completed { result, .. } => toy.report(out, format!("{result:?}").as_bytes()),
+        _ => {}
+    }
+}
+
+#[test]
+fn only_a_write_of_the_whole_page_clears_poison() {
+    fn rewriter(toy: &mut Toy, _: Now, input: Input, out: &mut Outbox) {
+        if toy.incarnation.0 == 1 || !matches!(input, Input::Start(_) | Input::Completed { .. }) {
+            return;
+        }
+        report_result(toy, &input, out);
+        let persist = || Step::Persist(Range { at: 0, length: 1 << 16 });
+        toy.count += 1;
+        match toy.count {
+            1 => toy.submit(out, 1, &[words(0, 1, 7), persist()], Durability::Durable),
+            2 => toy.read(out, 2, 8184, 8),
+            3 => toy.read(out, 3, 8192, 8),
+            // This covers the line of the error, and all of the page but its last word.
+            4 => toy.submit(out, 4, &[words(0, 1, 9), words(512, 511, 1)], Durability::Durable),
+            5 => toy.read(out, 5, 0, 8),
+            6 => toy.submit(out, 6, &[words(511, 513, 2), persist()], Durability::Durable),
+            7 => toy.read(out, 7, 8184, 8),
+            _ => {}
+        }
+    }
+    let schedule = with(poisoned(), 30 * MS, crash(0, Loss::Power, Cut::Now, Some(MS)));
+    let mut stage = nvm(rewriter);
+    let outcome = run(1, &schedule, &mut stage);
+    let expected: [&[u8]; 7] =
+        [b"Failed(Media)", b"Failed(Media)", &[0], b"Failed(Device)", &[7], b"Done", &[2]];
+    assert_eq!(stage.bytes_of(0), expected);
+    assert_eq!([Effect::PoisonCleared, Effect::BusError].map(|effect| count(&outcome, effect)), [1, 0]);
+}
+
+#[test]
+fn an_access_to_a_page_that_was_poisoned_after_the_start_kills_the_process() {
+    for step in [words(512, 512, 1), Step::Persist(Range { at: 8128, length: 64 })] {
+        let mut stage = nvm(move |toy: &mut Toy, now: Now, input: Input, out: &mut Outbox| {
+            report_result(toy, &input, out);
+            match input {
+                Input::Start(_) => toy.wake(out, now, 50 * MS),
+                Input::Timer { .. } => toy.submit(out, 1, std::slice::from_ref(&step), Durability::Durable),
+                _ => {}
+            }
+        });
+        let outcome = run(1, &poisoned(), &mut stage);
+        let completed = stage.reports.iter().filter(|report| report.1 == 0).map(|report| report.2);
+        assert_eq!(completed.collect::<Vec<_>>(), [2], "only the next incarnation gets a completion");
+        assert_eq!([Effect::BusError, Effect::Crash].map(|effect| count(&outcome, effect)), [1, 1]);
+    }
 }
 
 /// A lost write leaves the old contents of its line, and rot flips bits of one line.

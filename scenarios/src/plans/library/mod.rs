@@ -8,6 +8,7 @@ pub mod lossy;
 pub mod media;
 pub mod partial;
 pub mod partitions;
+pub(crate) mod poison;
 pub mod rdma;
 pub mod reconfiguration;
 pub(crate) mod slow_failover;

@@ -3,8 +3,9 @@
 use super::{PaxosScene, device_of, format_of};
 use crate::oracles::{By, ProtocolStep};
 use seedfast_core::journal::Layout;
-use seedfast_core::{DeviceId, NodeId, Range};
-use seedfast_sim::{Damage, DamageKind, Devices, Fault, Impairment, Plan, Timed, Violation};
+use seedfast_core::paxos::observe::HaltCause;
+use seedfast_core::{DeviceId, Media, NodeId, Range};
+use seedfast_sim::{Damage, DamageKind, Devices, Disk, Fault, Impairment, Plan, Schedule, Timed, Violation};
 use std::cell::Cell;
 
 /// The damage that a copy of a device's metadata has suffered.
@@ -13,6 +14,36 @@ pub(super) struct CopyDamage {
     is_struck: bool,
     /// Whether it lost a write, so that it is whole but outdated.
     lost_write: bool,
+}
+
+pub(super) fn has_read_errors(schedule: &Schedule) -> bool {
+    schedule.faults.iter().any(|timed| matches!(timed.fault, Fault::Unreadable { .. }))
+}
+
+pub(super) fn has_only_poison(schedule: &Schedule) -> bool {
+    let corrupts = |disk: &Disk| disk.lost_write > 0 || disk.misdirected > 0;
+    let may_corrupt = |timed: &Timed| match &timed.fault {
+        Fault::Rot { .. } | Fault::LoseWrite { .. } | Fault::Misdirect { .. } | Fault::Strike(_) => true,
+        Fault::DiskDegrade { disk, .. } => corrupts(disk),
+        _ => false,
+    };
+    schedule.disk.poisons_pages && !corrupts(&schedule.disk) && !schedule.faults.iter().any(may_corrupt)
+}
+
+/// I19: a start clears every poisoned page, or refuses the device as damaged. No store heals a page, so one that is
+/// left would stop the replica at this start and at all later ones.
+fn check_poison(by: By, step: &ProtocolStep<'_>, devices: Devices<'_>) -> Result<(), Violation> {
+    let what = match step {
+        ProtocolStep::Restart { .. } => "serves with",
+        ProtocolStep::Halt { cause: HaltCause::Device, .. } => "stops at",
+        _ => return Ok(()),
+    };
+    if !devices.has_clearable_poison(DeviceId(0)) {
+        return Ok(());
+    }
+    let what =
+        format!("{} {what} a poisoned page, which it has neither cleared nor refused as damage", by.node);
+    Err(Violation { invariant: "I19".into(), what })
 }
 
 impl PaxosScene {
@@ -79,10 +110,18 @@ impl PaxosScene {
         }
     }
 
+    /// Whether recovery is able to notice the damage. It notices poison anywhere, unless silent damage to an earlier
+    /// record ends the log before it.
+    pub(super) fn is_detectable(&self, damage: &Damage<'_>) -> bool {
+        let is_poison = damage.kind == DamageKind::Unreadable
+            && device_of(&self.workload, damage.node).media == Media::Nvm;
+        (is_poison && self.has_only_poison) || (damage.later && !self.is_newest(damage))
+    }
+
     /// Whether the damage would affect records whose loss no journal could detect, because nothing else on the device
     /// refers to them. These are the newest durable records and those that are about to become durable: the next group
     /// may already be in flight to the same segment or to the following one.
-    pub(super) fn is_newest(&self, damage: &Damage<'_>) -> bool {
+    fn is_newest(&self, damage: &Damage<'_>) -> bool {
         let layout = self.layout(damage.node);
         let (log, lap) = (layout.log(), layout.lap());
         let (from, to) = (damage.range.at.max(log), damage.range.at + damage.range.length);
@@ -98,13 +137,14 @@ impl PaxosScene {
     }
 
     /// I7: everything that a replica considers durable must survive a power loss at this moment. The device is checked
-    /// directly, because waiting for a power loss at the right moment would take thousands of runs.
+    /// directly, because waiting for a power loss at the right moment would take thousands of runs. So is its poison.
     pub(super) fn check_durable(
         &self,
         by: By,
         step: &ProtocolStep<'_>,
         devices: Devices<'_>,
     ) -> Result<(), Violation> {
+        check_poison(by, step, devices)?;
         let (what, range) = match *step {
             ProtocolStep::Durable { at, length, .. } => ("its newest records", Range { at, length }),
             // Recovery has waited for the writes of earlier incarnations and made everything that it read durable.

@@ -113,6 +113,8 @@ pub struct PaxosScene {
     owns_devices: bool,
     /// Whether the schedule contains read errors.
     has_read_errors: bool,
+    /// Whether poisoned pages are the only damage to NVM in the schedule.
+    has_only_poison: bool,
     /// Number of incarnations that ended because a device was found damaged.
     refusals: u64,
     events: Option<Events>,
@@ -207,10 +209,8 @@ impl PaxosScene {
             losses: vec![0; nodes],
             foreign: 0,
             owns_devices: true,
-            has_read_errors: schedule
-                .faults
-                .iter()
-                .any(|timed| matches!(timed.fault, Fault::Unreadable { .. })),
+            has_read_errors: devices::has_read_errors(schedule),
+            has_only_poison: devices::has_only_poison(schedule),
             refusals: 0,
             events: None,
         })
@@ -320,7 +320,7 @@ impl Scene for PaxosScene {
     }
 
     fn may_damage(&self, damage: &Damage<'_>) -> bool {
-        let may = damage.kind == DamageKind::DeviceLost || (damage.later && !self.is_newest(damage));
+        let may = damage.kind == DamageKind::DeviceLost || self.is_detectable(damage);
         if may {
             self.note_damage(damage);
         }

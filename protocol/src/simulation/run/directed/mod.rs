@@ -250,6 +250,8 @@ impl<S: TypedService> DirectedTest<S> {
             protocol.simulation.max_message_delays.iter().copied().map(nanos).fold(LATENCY, Nanos::min);
         schedule.network = Network::between(latency.max(1), latency.max(1));
         schedule.disk = environment::calm_disk();
+        // The script may inject a read error later.
+        schedule.disk.poisons_pages = true;
         schedule.turns = Turns::default();
         Ok(plan)
     }
