@@ -53,10 +53,11 @@
 //! `disk-degrade` sets another `disk` while it `lasts`, and `lose-devices` cuts the power and replaces them, with an
 //! optional `restart_after`.
 //!
-//! On NVM, a crash can fall between any two stores, flushes and fences, none of which can fail. At most 4,096 lines
+//! On NVM, a crash can fall between any two stores, flushes and fences, which fail only for poison. At most 4,096 lines
 //! hold pending stores. `caches` selects what a power loss leaves of them: any stored value in each 8-byte word
 //! (`"relaxed-8"`, the default), a prefix of the stores to each 64-byte line (`"px86"`, as x86 guarantees), or
-//! everything (`"eadr"`).
+//! everything (`"eadr"`). With `poisons_pages`, which every new plan with a lasting `unreadable` has, that fault
+//! poisons whole pages (`disk/poison.rs`).
 //!
 //! Damage affects only durable blocks that no write is changing. The field `atlas` of `disk` restricts it:
 //!

@@ -8,7 +8,7 @@
 //! Format 2 adds events, 3 a failure rate, 4 deviations and executables, 5 programs and `strike`, 6 unread files and the
 //! kind of the failure, 7 the typed plan, and 8 upgrades, ages, lies, duplicates and faults at time zero. Format 9 hashes
 //! the plan as it is written. It adds `has_judge` to the verdict, faults of the kind `branch`, `is_spaced` to triggers,
-//! `groups_exits` to the label of a request, and further numbers of a plan, whose names begin with `seedfast-`.
+//! `groups_exits` to the label of a request, `poisons_pages` to the disk, and further numbers of a plan, whose names begin with `seedfast-`.
 //! The plan of a cluster from an earlier bundle or regression gets `seedfast-tolerates-panics-until`, so that no panic ends
 //! its run before the stored failure.
 

@@ -34,7 +34,7 @@
 //! |---|---|
 //! | `nodes`, `clients`, `end` | their numbers, together at most 64; the latest end of the run |
 //! | `network` | the behaviour of each link |
-//! | `disk` | the times `write_min`, `write_max`, `sync_min` and `sync_max`; the probabilities *`stall`* (up to *`stall_max`* longer), *`sync_failure`, `write_error`, `no_space`, `read_error`, `lost_write`* and *`misdirected`*; *`caches`* and *`atlas`* |
+//! | `disk` | the times `write_min`, `write_max`, `sync_min` and `sync_max`; the probabilities *`stall`* (up to *`stall_max`* longer), *`sync_failure`, `write_error`, `no_space`, `read_error`, `lost_write`* and *`misdirected`*; *`caches`*, *`atlas`* and *`poisons_pages`* |
 //! | `turns` | *`burst`*, the probability that a burst stays open, for up to *`burst_max`* and 64 inputs |
 //! | *`rdma`* | the *`timeout`* of a write; the probabilities of its *`failure`* and of an *`unflushed`* region; *`flush_max`*; the *`receives`* of a connection |
 //! | *`clock`* | an array, by node, of *`monotonic_offset`, `wall_offset`* and *`drift`* |
