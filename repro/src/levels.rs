@@ -90,11 +90,6 @@ fn double_vote() -> Level {
     ];
     level.lesson = "The node sent its vote before the vote was durable, lost it, and voted again. The fix is to wait for \
                     the disk, as the scenario `toy` does.";
-    level.describe = |kind, bytes| match (kind, bytes) {
-        (1, [value]) => Some(format!("votes {value}")),
-        (2, [value]) => Some(format!("decides {value}")),
-        _ => None,
-    };
     level
 }
 

@@ -18,6 +18,8 @@ pub(crate) struct Browser {
     messages: Receiver<Vec<u8>>,
     session: Option<Value>,
     is_loaded: bool,
+    /// The frame in which expressions are evaluated, instead of the page.
+    context: Option<Value>,
 }
 
 fn executable() -> Option<PathBuf> {
@@ -48,6 +50,8 @@ impl Browser {
             ])
             .args([
                 "--disable-background-networking",
+                // Otherwise a sandboxed frame is a target of its own.
+                "--disable-features=IsolateSandboxedIframes",
                 "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
             ])
             .arg(format!("--user-data-dir={}", scratch.file("profile")))
@@ -61,7 +65,7 @@ impl Browser {
         std::thread::spawn(move || {
             output.split(0).map_while(Result::ok).try_for_each(|bytes| sender.send(bytes))
         });
-        let mut browser = Browser { child, messages, session: None, is_loaded: false };
+        let mut browser = Browser { child, messages, session: None, is_loaded: false, context: None };
         let target = browser.call("Target.createTarget", json!({ "url": "about:blank" }));
         let attached =
             browser.call("Target.attachToTarget", json!({ "targetId": target["targetId"], "flatten": true }));
@@ -102,11 +106,29 @@ impl Browser {
     }
 
     pub(crate) fn open(&mut self, url: &str) {
+        self.load("Page.navigate", json!({ "url": url }));
+    }
+
+    pub(crate) fn reload(&mut self) {
+        self.load("Page.reload", json!({}));
+    }
+
+    fn load(&mut self, method: &str, parameters: Value) {
         self.is_loaded = false;
-        self.call("Page.navigate", json!({ "url": url }));
+        self.call(method, parameters.clone());
         while !self.is_loaded {
-            self.receive(&json!(url));
+            self.receive(&parameters);
         }
+    }
+
+    /// Runs `work` with the document of a frame. The variables of the frame's scripts are out of its reach.
+    pub(crate) fn in_frame<T>(&mut self, index: usize, work: impl FnOnce(&mut Self) -> T) -> T {
+        let frames = self.call("Page.getFrameTree", json!({}));
+        let frame = json!({ "frameId": frames["frameTree"]["childFrames"][index]["frame"]["id"] });
+        self.context = Some(self.call("Page.createIsolatedWorld", frame)["executionContextId"].take());
+        let result = work(self);
+        self.context = None;
+        result
     }
 
     pub(crate) fn resize(&mut self, width: u32, height: u32) {
@@ -115,7 +137,10 @@ impl Browser {
     }
 
     pub(crate) fn evaluate(&mut self, expression: &str) -> Value {
-        let parameters = json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
+        let mut parameters = json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
+        if let Some(context) = &self.context {
+            parameters["contextId"] = context.clone();
+        }
         self.call("Runtime.evaluate", parameters)["result"]["value"].take()
     }
 
@@ -132,18 +157,42 @@ impl Browser {
         self.call("Input.dispatchKeyEvent", json!({ "type": "keyUp", "key": key }));
     }
 
-    /// Clicks at the centre of an element, on whatever is in front there.
-    pub(crate) fn click(&mut self, selector: &str) {
-        let mut event = self.evaluate(&format!(
+    /// Scrolls an element into view, and returns the point at its centre.
+    pub(crate) fn centre(&mut self, selector: &str) -> Value {
+        self.evaluate(&format!(
             "{{ const target = document.querySelector({selector:?});
                target.scrollIntoView({{ block: 'nearest' }});
                const {{ x, y, width, height }} = target.getBoundingClientRect();
-               ({{ x: x + width / 2, y: y + height / 2, button: 'left', clickCount: 1 }}) }}"
-        ));
+               ({{ x: x + width / 2, y: y + height / 2 }}) }}"
+        ))
+    }
+
+    /// Clicks at the centre of an element, on whatever is in front there.
+    pub(crate) fn click(&mut self, selector: &str) {
+        let point = self.centre(selector);
+        self.click_at(&point, 1);
+    }
+
+    /// Clicks at a point. The `count` of the second click of a double click is 2.
+    pub(crate) fn click_at(&mut self, point: &Value, count: u8) {
         for kind in ["mousePressed", "mouseReleased"] {
-            event["type"] = kind.into();
-            self.call("Input.dispatchMouseEvent", event.clone());
+            self.mouse(point, json!({ "type": kind, "button": "left", "clickCount": count }));
         }
+    }
+
+    pub(crate) fn hover(&mut self, point: &Value) {
+        self.mouse(point, json!({ "type": "mouseMoved" }));
+    }
+
+    /// Turns the wheel, downwards if `pixels` is positive.
+    pub(crate) fn wheel(&mut self, point: &Value, pixels: i32) {
+        self.mouse(point, json!({ "type": "mouseWheel", "deltaX": 0, "deltaY": pixels }));
+    }
+
+    fn mouse(&mut self, point: &Value, mut event: Value) {
+        event["x"] = point["x"].clone();
+        event["y"] = point["y"].clone();
+        self.call("Input.dispatchMouseEvent", event);
     }
 }
 

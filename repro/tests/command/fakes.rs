@@ -227,6 +227,23 @@ impl Process for Node {
     }
 }
 
+/// Writes the bundle of a seed whose faults are replaced, and returns its path.
+pub(crate) fn bundle_with(
+    scratch: &Scratch,
+    scenario: &dyn Scenario,
+    seed: u64,
+    faults: Vec<Timed>,
+) -> String {
+    let mut plan = scenario.plan(seed);
+    plan.schedule.faults = faults;
+    let bundle = seedfast::bundle::Bundle::new(scenario.name(), seed, plan, None).expect("it has a form");
+    scratch.put("edited.repro", bundle.to_text().expect("it has a text"))
+}
+
+pub(crate) fn named(name: &str) -> &'static dyn Scenario {
+    ALL.iter().find(|pings| pings.name == name).expect("there is such a scenario")
+}
+
 /// The output and the exit code of a command.
 #[derive(Debug)]
 pub(crate) struct Ran {

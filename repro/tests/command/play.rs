@@ -1,5 +1,6 @@
 //! Tests the server of `play`: moves, rules, saved games, and which requests it accepts.
 
+mod bundles;
 mod page;
 
 use crate::fakes::{self, Ran, Scratch, seedfast_over};
@@ -152,7 +153,7 @@ fn the_hints_of_the_second_level_work_on_every_node_and_only_during_the_write() 
     let column = |name: &str, record: usize| picture["records"][name][record].as_u64().expect("a number");
     for node in 0..3 {
         let is_vote = |record| {
-            picture["codes"][column("code", record) as usize] == "log"
+            picture["codes"][column("code", record) as usize] == "observe"
                 && column("lane", record) == u64::from(node)
         };
         let vote = (0..1_000).position(is_vote).expect("it votes");

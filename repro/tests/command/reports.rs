@@ -81,6 +81,7 @@ fn the_toy_has_the_same_report_from_the_command_and_from_a_test() {
     assert_eq!(report(&panic.unwrap_err().downcast::<String>().unwrap()), report(&ran.out));
     for ran in [ran, run(" --no-shrink")] {
         let mut rest = report(&ran.out);
+        assert!(rest.contains("step: decides 1") && !rest.contains("kind"), "{rest}");
         for step in ["n0 loses power", "n0  sends vote for 0", "not yet durable", "n0  sends vote for 1"] {
             rest = rest.split_once(step).expect(&ran.out).1;
         }

@@ -1,5 +1,9 @@
 //! Tests the picture of a run in a real browser: drawing, keys, filters and speed.
 
+mod campaign;
+mod filters;
+mod stops;
+
 use crate::browser::Browser;
 use crate::fakes::{Scratch, read, seedfast_over};
 use serde_json::Value;
@@ -16,15 +20,26 @@ fn picture(scratch: &Scratch, scenario: &str, seed: u64) -> String {
 /// What the scripts of the tests can use.
 const HELPERS: &str = "
 const press = (key, more = {}) => document.dispatchEvent(new KeyboardEvent('keydown', { key, bubbles: true, cancelable: true, ...more }));
-const rest = () => new Promise((done) => setTimeout(done, 60));";
+const rest = () => new Promise((done) => requestAnimationFrame(done));";
 
-/// Opens a page from disk and returns the result of `look`, the body of a function; `None` without a browser.
-fn opened(scratch: &Scratch, page: &str, look: &str) -> Option<Value> {
+const IS_READY: &str =
+    "document.documentElement.dataset.ready || document.getElementById('trouble').textContent";
+
+/// Opens a picture from disk; `None` without a browser.
+fn open(scratch: &Scratch, page: &str) -> Option<Browser> {
     let mut browser = Browser::start(scratch)?;
     browser.open(&format!("file://{}", Path::new(page).canonicalize().expect("it was written").display()));
-    browser
-        .wait_for("document.documentElement.dataset.ready || document.getElementById('trouble').textContent");
-    Some(browser.evaluate(&format!("(async () => {{ {HELPERS} {look} }})()")))
+    browser.wait_for(IS_READY);
+    Some(browser)
+}
+
+/// Returns the result of `look`, the body of a function, once the page is drawn.
+fn seen(browser: &mut Browser, look: &str) -> Value {
+    browser.evaluate(&format!("(async () => {{ {HELPERS} await rest(); {look} }})()"))
+}
+
+fn opened(scratch: &Scratch, page: &str, look: &str) -> Option<Value> {
+    Some(seen(&mut open(scratch, page)?, look))
 }
 
 #[test]
@@ -53,7 +68,7 @@ fn a_failed_run_opens_at_the_violation_and_is_navigated_with_keys() {
       press('?'); seen.help = document.getElementById('help').open; document.getElementById('help').close();
       press('Home'); press(' '); seen.playing = Boolean(page.playing);
       // Playback may be slow, but it must advance.
-      for (let i = 0; i < 500 && at() === seen.first; i++) await rest();
+      while (at() === seen.first) await rest();
       seen.played = at(); press(' '); seen.paused = !page.playing;
       for (const mode of ['time', 'even', 'folded']) { page.mode(mode); page.paintNow(); }
       seen.options = document.querySelectorAll('[role=option]').length;

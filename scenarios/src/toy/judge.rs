@@ -2,7 +2,7 @@
 
 use super::node::{CAST, DECIDED, ToyNode, ToyState, ToyValue};
 use super::{NODES, QUORUM, SendTiming};
-use seedfast_core::{Geometry, NodeId, Process};
+use seedfast_core::{Geometry, NodeId, ObservationKind, Process};
 use seedfast_sim::{Scene, Seen, Violation};
 use std::collections::BTreeMap;
 
@@ -99,6 +99,14 @@ impl Scene for ToyJudge {
                 self.decision(seen.node, ToyValue(value))
             }
             _ => Ok(()),
+        }
+    }
+
+    fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {
+        match (kind, bytes) {
+            (CAST, [value]) => Some(format!("votes for {value}")),
+            (DECIDED, [value]) => Some(format!("decides {value}")),
+            _ => None,
         }
     }
 

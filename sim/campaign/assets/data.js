@@ -113,7 +113,8 @@ function unpack(raw) {
       return i === undefined ? undefined : { monotonic: raw.clocks.monotonic[i], wall: wall[i] };
     },
   };
-  run.powerLosses = new Set(raw.powerLosses);
+  const stops = new Map(raw.stops);
+  run.stopOf = (i) => stops.get(i) ?? 'down'; // The state of a node after a stop, which names its cause.
   run.images = new Map(raw.images.map((image) => [image.record, image]));
   return run;
 }

@@ -272,11 +272,11 @@ class Painter extends Ground {
     let decided = null;
     for (const member of run.members.of(k)) {
       const code = run.code(member);
-      if (code === 'halt') words.push('halts');
+      if (code === 'down') words.push(brief(run.text(member)).split(';')[0]);
       if (code === 'log') words.push(brief(run.text(member)).replace(/^log /, ''));
-      if (code !== 'observe' || isUndecodedStep(run.text(member))) continue;
+      if (code !== 'observe' || isUndecodedStep(run, member)) continue;
       const step = run.stepOf.get(member);
-      if (step === undefined) { words.push(brief(run.text(member)).replace(/^observe kind (\d+), \d+ bytes ?/, 'obs $1: ')); continue; }
+      if (step === undefined) { words.push(describedStep(run, member) ?? brief(run.text(member)).replace(/^observe kind (\d+), \d+ bytes ?/, 'obs $1: ')); continue; }
       const name = run.steps.name(step), slot = run.steps.slot[step], ballot = run.steps.ballot[step];
       if (name === 'decide') { decided = decided ? [Math.min(decided[0], slot), Math.max(decided[1], slot)] : [slot, slot]; continue; }
       if (name === 'apply') continue;
@@ -293,14 +293,15 @@ class Painter extends Ground {
       c.beginPath(); c.moveTo(x, y - size); c.lineTo(x + size, y); c.lineTo(x, y + size); c.lineTo(x - size, y); c.fill();
       if (this.room > 9) words.unshift(decided[0] === decided[1] ? `decides ${decided[0]}` : `decides ${decided[0]}–${decided[1]}`);
     }
-    if (!words.length || this.room < 9 || c.globalAlpha < 1) return;
+    if (!words.length || this.room < 9) return;
+    const ink = c.globalAlpha < 1 ? colours.down : colours.ink;
     const text = this.fitted([...new Set(words)].join(', '), 190);
     c.font = '10.5px system-ui, sans-serif';
     const width = c.measureText(text).width, y = lane.middle - 12;
     const start = x + 6 + width > view.scale.width ? x - width - 12 : x + 6;
     if (start < ends[number] || !text) return;
     c.globalAlpha = 0.8; c.fillStyle = colours.paper; c.fillRect(start - 1, y - 9, width + 2, 12); c.globalAlpha = 1;
-    this.text(text, start, y, colours.ink, c.font);
+    this.text(text, start, y, ink, c.font);
     ends[number] = start + width + 8;
   }
 
@@ -344,7 +345,7 @@ class Painter extends Ground {
     if (!lane) return;
     c.lineWidth = 2.5;
     c.beginPath(); c.arc(x, lane.middle, 8.5, 0, 7); c.stroke();
-    if (view.selectedMessage >= 0) {
+    if (view.filter.arrows[view.selectedMessage]) {
       const path = this.path(view.selectedMessage, false);
       if (path) { c.lineWidth = 3.5; c.globalAlpha = 0.6; this.line(path.x1, path.y1, path.x2, path.y2); c.globalAlpha = 1; }
     }

@@ -1,7 +1,7 @@
 // Filters by lane, kind of message, class of event and slot; and the search.
 
 const CLASSES = [
-  ['message', 'messages and batches'], ['timer', 'timers'], ['storage', 'storage'], ['lifecycle', 'starts and crashes'],
+  ['message', 'messages and batches'], ['timer', 'timers'], ['storage', 'storage'], ['lifecycle', 'starts and stops'],
   ['fault', 'faults'], ['burst', 'empty ends of bursts'],
 ];
 
@@ -12,8 +12,9 @@ function classOf(run, moment) {
     case 'end-of-burst': return run.members.of(moment).length > 1 ? 'message' : 'burst';
     case 'completed': case 'landed': case 'durable': case 'vanished': return 'storage';
     case 'start': case 'client-start': case 'down': case 'image': case 'halt': case 'verdict': return 'lifecycle';
-    case 'fault': case 'fault-ended': return 'fault';
+    case 'fault': case 'fault-ended': case 'control': case 'slow-end': return 'fault';
     case 'receive': case 'request': case 'closed': case 'stopped': case 'client-response': case 'client-closed':
+    case 'writable': case 'queue-release':
       return 'message';
     default: return run.lane[record] >= 0 ? 'storage' : 'fault';
   }
@@ -28,6 +29,11 @@ function newFilter(run) {
     classOf: classes, shown: new Uint8Array(run.moments.length), arrows: new Uint8Array(run.messages.count),
     visible: [], found: [], busy: new Set(),
   };
+}
+
+/** The faults that have bars. */
+function shownFaults(run, filter) {
+  return filter.classes.has('fault') ? [] : run.faults;
 }
 
 /** `7`, `7-9`, or nothing. */
@@ -55,8 +61,9 @@ function applyFilter(run, filter) {
     const lanes = filter.lanes.has(messages.from[i]) || filter.lanes.has(messages.to[i]);
     const slot = !slots || inSlots(messages.slot[i], messages.slotEnd[i]);
     const arrived = [messages.received[i], messages.copyReceived[i]].some((at) => at >= 0 && inPast(filter, at));
-    filter.arrows[i] = !lanes && slot && !filter.kinds.has(messages.kind[i]) && (!filter.past || arrived) ? 1 : 0;
-    if (slots && filter.arrows[i]) {
+    const isWanted = !lanes && slot && !filter.kinds.has(messages.kind[i]) && (!filter.past || arrived);
+    filter.arrows[i] = isWanted && !filter.classes.has('message') ? 1 : 0;
+    if (slots && isWanted) {
       for (const at of [messages.sent[i], messages.received[i], messages.copyReceived[i]]) {
         if (at >= 0) slots[run.momentOf[at]] = 1;
       }

@@ -49,7 +49,7 @@ class Ground {
       c.fillRect(x1, lane.y, x2 - x1, lane.height);
       c.globalAlpha = 1;
     }
-    for (const fault of run.faults) this.faultOnLanes(fault);
+    for (const fault of shownFaults(run, view.filter)) this.faultOnLanes(fault);
     for (let lane = run.nodes; lane < run.lanes; lane++) {
       const place = layout.lanes[lane];
       if (place.hidden) continue;
@@ -63,12 +63,12 @@ class Ground {
       if (incarnation.up) {
         c.strokeStyle = colours.soft; c.lineWidth = 1.5;
         this.line(Math.max(x1, 0), lane.middle, Math.min(x2, scale.width), lane.middle);
-      } else {
+      } else if (!view.filter.classes.has('lifecycle')) {
         c.fillStyle = colours.down; c.globalAlpha = 0.16;
         c.fillRect(x1, lane.y + 2, x2 - x1, lane.height - 4);
         c.globalAlpha = 1;
         this.hatch(x1, lane.y + 2, x2, lane.height - 4, colours.down, 8);
-        if (x2 - x1 > 60) this.plate(incarnation.power ? 'no power' : 'down', (Math.max(x1, 0) + Math.min(x2, scale.width)) / 2, lane.middle + 4);
+        if (x2 - x1 > Math.max(60, 7 * incarnation.stop.length)) this.plate(incarnation.stop, (Math.max(x1, 0) + Math.min(x2, scale.width)) / 2, lane.middle + 4);
       }
     }
     this.clocks();
@@ -185,7 +185,8 @@ class Ground {
   faults() {
     const { run, context: c, colours, view } = this, { scale } = view;
     const edges = [];
-    for (const fault of run.faults) {
+    this.bars = []; // What the pointer can pick: the bar or the mark of each fault, with its label.
+    for (const fault of shownFaults(run, view.filter)) {
       const x1 = scale.xOfTime(fault.at), x2 = fault.end === null ? x1 : scale.xOfTime(fault.end);
       if (x2 < -160 || x1 > scale.width) continue;
       const y = AXIS + fault.row * FAULT_ROW;
@@ -201,11 +202,16 @@ class Ground {
       edges.push([Math.max(x1, 0), y, fault, colour, x2]);
     }
     // A label may use the room up to the next fault of its row.
-    edges.forEach(([x, y, fault], i) => {
+    edges.forEach(([x, y, fault, , end], i) => {
       const next = edges.slice(i + 1).find((other) => other[1] === y);
       const room = (next ? next[0] : scale.width) - x - 12;
       const words = this.fitted(fault.text, room);
       if (words) this.text(words, x + 7, y + 12, colours.ink, '10.5px system-ui, sans-serif');
+      const bar = { fault, y, left: x - 4, right: Math.max(end + 4, words ? x + 9 + c.measureText(words).width : 0) };
+      this.bars.push(bar);
+      if (fault !== view.selectedFault) return;
+      c.strokeStyle = colours.select; c.lineWidth = 2;
+      c.strokeRect(bar.left, y, bar.right - bar.left, FAULT_ROW - 1);
     });
   }
 

@@ -3,9 +3,9 @@
 const AXIS = 24, FAULT_ROW = 17, MOST_FAULT_ROWS = 4;
 
 /** Packs faults that last, and those that strike at once, into rows. */
-function packFaults(run, scale, height) {
+function packFaults(faults, scale, height) {
   const rows = [];
-  for (const fault of run.faults) {
+  for (const fault of faults) {
     const from = scale.placeOfTime(fault.at), to = scale.placeOfTime(fault.end ?? fault.at);
     // A label needs room even where the fault has none.
     const end = Math.max(to, from + Math.min(260, 24 + 5.8 * fault.text.length) / scale.zoom);
@@ -19,7 +19,7 @@ function packFaults(run, scale, height) {
 }
 
 function layLanes(run, filter, scale, room) {
-  const rows = packFaults(run, scale, MOST_FAULT_ROWS);
+  const rows = packFaults(shownFaults(run, filter), scale, MOST_FAULT_ROWS);
   const top = AXIS + (rows ? rows * FAULT_ROW + 6 : 0);
   const lanes = [];
   // Where only a causal past is shown, lanes that have no part in it shrink too.

@@ -9,6 +9,8 @@ const KEYS = [
 ];
 
 const LONG = 240; // A run with more events is opened at its end.
+const ALL_HOPS = 126;
+const IS_FRAMED = window !== window.top; // As on the page of a campaign.
 
 const id = (name) => document.getElementById(name);
 
@@ -19,33 +21,31 @@ class Page {
     this.filter = newFilter(run);
     const painter = this.painter = new Painter(run, id('canvas'));
     this.minimap = new Minimap(run, id('minimap'));
+    this.darkScheme = matchMedia('(prefers-color-scheme: dark)');
+    this.hasSkews = painter.skews.some((skew) => skew.most > skew.least);
     this.view = {
-      scale: this.scale, filter: this.filter, layout: null, selected: -1, selectedMessage: -1, past: null, hops: 126,
-      dark: matchMedia('(prefers-color-scheme: dark)').matches, showClocks: painter.skews.some((skew) => skew.most > skew.least),
+      scale: this.scale, filter: this.filter, layout: null, selected: -1, selectedMessage: -1, selectedFault: null, past: null, hops: ALL_HOPS,
+      dark: false, showClocks: false,
     };
     this.list = new List(run, id('list'), id('rows'), (k) => this.select(k));
+    this.menu = new FilterMenu(id('filters'), run, this.filter, () => this.refilter());
     this.anchor = -1;
     this.heading();
-    this.filters();
     this.buttons();
     this.pointer();
     document.addEventListener('keydown', (event) => this.key(event));
     new ResizeObserver(() => this.resized()).observe(id('plot'));
-    matchMedia('(prefers-color-scheme: dark)').addEventListener('change', (event) => this.theme(event.matches));
-    this.theme(this.view.dark);
-    this.refilter(true);
-    this.begin();
+    this.darkScheme.addEventListener('change', (event) => this.theme(event.matches));
+    window.addEventListener('hashchange', () => this.asked());
     this.asked();
   }
 
   /** Shows the first view: the window of `why`, the end of a run that broke, or the whole of one that held. */
   begin() {
     const { run, scale, filter } = this;
-    id('why').hidden = !run.why;
     this.resized();
     scale.fit();
     if (run.why?.windows.length) {
-      id('why').onclick = () => this.decision();
       this.decision();
     } else if (run.head.broken) {
       this.violation();
@@ -71,40 +71,29 @@ class Page {
     scale.frame(scale.places[visible[Math.max(0, first - around)]], scale.places[visible[Math.min(visible.length - 1, end + around)]]);
   }
 
-  /** Applies the settings in the fragment of the address: `event=124&axis=time&theme=dark&moments=80&find=accept&slot=7`. */
+  /** Shows the place in the address, which stays as it was typed until the view changes. */
   asked() {
-    const asked = new URLSearchParams(location.hash.slice(1)), { run, scale, filter } = this;
-    if (asked.has('theme')) this.theme(asked.get('theme') === 'dark');
-    if (asked.has('axis')) this.mode(asked.get('axis'));
-    for (const [name, field] of [['find', 'search'], ['slot', 'slot']]) {
-      if (asked.has(name)) { id(field).value = asked.get(name); id(field).oninput(); }
-    }
-    const record = Number(asked.get('event')) - run.leftOut - 1;
-    if (record >= 0 && record < run.n) this.select(run.momentOf[record]);
-    if (asked.has('past')) this.hops(Number(asked.get('past')) || 126);
-    if (asked.has('only')) this.only(true);
-    if (asked.has('moments') && this.view.selected >= 0) {
-      const at = Math.max(0, filter.visible.findIndex((k) => k >= this.view.selected)), half = Number(asked.get('moments')) / 2;
-      const place = (n) => scale.places[filter.visible[Math.round(Math.max(0, Math.min(filter.visible.length - 1, n)))]];
-      scale.frame(place(at - half), place(at + half));
-    }
-    if (asked.has('fit')) scale.fit();
-    this.paint();
+    clearTimeout(addressTimer);
+    goToPlace(this, location.hash.slice(1));
+    this.place = placeOf(this);
   }
 
   heading() {
     const { head } = this.run;
-    document.title = `${head.scenario} ${head.seed} · ${head.program} show`;
-    id('title').textContent = `${head.scenario}, seed ${head.seed}`;
+    document.title = `${head.title} · ${head.program} show`;
+    id('title').textContent = head.title;
+    id('why').hidden = !this.run.why;
+    if (this.run.why?.windows.length) id('why').onclick = () => this.decision();
     id('title').title = `${head.about}. ${head.events} events, trace ${head.hash}, ${head.program} ${head.version}, commit ${head.commit}`;
     const verdict = id('verdict'), broken = head.broken;
     verdict.className = broken ? 'broken' : 'held';
     verdict.replaceChildren(element('b', {}, broken ? `BROKEN ${broken.invariant}` : 'HELD'),
       ` ${broken ? broken.what : `${head.events.toLocaleString('en')} events, ${clock(this.run.end, 1e6)} simulated`}`);
     if (this.run.leftOut) verdict.append(` (the first ${this.run.leftOut} events are left out)`);
+    verdict.title = verdict.textContent;
     if (head.recordings) {
       document.title = id('title').title = id('title').textContent = `${head.scenario}, ${head.recordings}`;
-      verdict.textContent = head.about;
+      verdict.title = verdict.textContent = head.about;
     }
     id('broke').hidden = !broken;
     if (broken) drawCycle(this.run, id('cycle'), broken.cycle, (k) => this.select(k));
@@ -112,26 +101,6 @@ class Page {
     const keys = KEYS.filter(([key]) => key !== 's' || hasSlots(this.run));
     id('help').append(element('h2', {}, 'Keys'), element('dl', {}, ...keys.flatMap(([key, what]) => [element('dt', {}, key), element('dd', {}, what)])),
       element('button', { type: 'button', onclick: () => this.help(false) }, 'Close'));
-  }
-
-  filters() {
-    const { run, filter } = this, body = id('filter-body');
-    const box = (label, set, value, colour) => {
-      const input = element('input', { type: 'checkbox', checked: !set.has(value) });
-      input.onchange = () => { if (input.checked) set.delete(value); else set.add(value); this.refilter(); };
-      const swatch = colour === undefined ? null : element('i', { class: 'swatch', 'data-kind': colour });
-      return element('label', {}, input, swatch, ` ${label}`);
-    };
-    const group = (title, ...boxes) => element('fieldset', {}, element('legend', {}, title), ...boxes);
-    const counts = new Uint32Array(run.kinds.length);
-    for (const kind of run.messages.kind) counts[kind]++;
-    const lanes = Array.from({ length: run.lanes }, (_, lane) => box(laneName(run, lane), filter.lanes, lane));
-    body.append(
-      group('Messages', ...run.kinds.map((name, kind) => box(`${name} (${counts[kind]})`, filter.kinds, kind, kind))),
-      group('Events', ...CLASSES.map(([name, label]) => box(label, filter.classes, name))),
-      group('Lanes', ...lanes),
-    );
-    this.syncFilters = () => lanes.forEach((label, lane) => { label.firstChild.checked = !filter.lanes.has(lane); });
   }
 
   legend() {
@@ -154,12 +123,13 @@ class Page {
       [`<path d="M15 2L19 6L15 10L11 6Z" fill="${colours.select}"/>`, 'decides', 'decide'],
       [`<circle cx="15" cy="6" r="3.4" fill="none" stroke="${colours.ink}"/>`, 'timer'],
       [`<path d="M12 1L19 6L12 11Z" fill="${colours.kept}"/>`, 'start'],
-      [cross, 'crash'],
+      [cross, 'stop'],
       [`<rect x="3" y="1" width="24" height="10" fill="${colours.down}" opacity=".35"/>`, 'down'],
       [`<rect x="3" y="1" width="24" height="10" fill="${colours.pause}" opacity=".35"/>`, 'paused, other faults'],
       [line(colours.skew, 'stroke-dasharray="3 2"'), 'wall clock against true time']);
     const shown = items.filter(([, , step]) => !step || hasStep(run, step));
     id('legend').replaceChildren(...shown.map(([drawing, words]) => element('span', { class: 'entry' }, sample(drawing), words)));
+    if (IS_FRAMED) id('legend').append(element('b', {}, 'After a click on the picture, the wheel zooms.'));
     for (const swatch of document.querySelectorAll('.swatch')) swatch.style.background = styles[Number(swatch.getAttribute('data-kind'))].colour;
   }
 
@@ -171,7 +141,6 @@ class Page {
     on('broke', () => this.violation()); on('past', () => this.togglePast()); on('only', () => this.only()); on('theme', () => this.theme(!this.view.dark));
     on('help-button', () => this.help());
     id('mode').onchange = () => this.mode(id('mode').value);
-    id('hops').value = '126';
     id('hops').onchange = () => this.hops(Number(id('hops').value));
     id('search').oninput = () => { this.filter.text = id('search').value; search(this.run, this.filter); this.showFound(); this.paint(); };
     id('slot').oninput = () => {
@@ -183,17 +152,29 @@ class Page {
     for (const name of ['search', 'slot']) {
       id(name).onkeydown = (event) => {
         if (event.key === 'Enter') { event.preventDefault(); if (name === 'search') this.find(event.shiftKey ? -1 : 1); id('stage').focus(); }
-        if (event.key === 'Escape') { id(name).value = ''; id(name).oninput(); id('stage').focus(); }
+        if (event.key === 'Escape') { this.enter(name, ''); id('stage').focus(); }
         event.stopPropagation();
       };
     }
+  }
+
+  /** Puts text into the field `search` or `slot`. */
+  enter(field, text) {
+    id(field).value = text;
+    id(field).oninput();
   }
 
   pointer() {
     const stage = id('stage'), canvas = id('canvas'), tip = id('tip'), map = id('minimap');
     let drag = null;
     const place = (event) => { const box = canvas.getBoundingClientRect(); return [event.clientX - box.left, event.clientY - box.top]; };
+    // The wheel scrolls the page around a frame, except from a click until the pointer leaves.
+    const root = document.documentElement, passWheel = (passes) => root.classList.toggle('passes-wheel', IS_FRAMED && passes);
+    passWheel(true);
+    root.addEventListener('pointerdown', () => passWheel(false));
+    root.addEventListener('pointerleave', () => passWheel(true));
     stage.addEventListener('wheel', (event) => {
+      if (root.classList.contains('passes-wheel') && !event.ctrlKey) return;
       event.preventDefault();
       const [x] = place(event);
       if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY)) this.pan((event.deltaX || event.deltaY));
@@ -216,6 +197,7 @@ class Page {
       if (drag && !drag.moved) {
         const hit = pick(this.run, this.painter, this.view, ...place(event));
         if (hit?.moment !== undefined) this.select(hit.moment);
+        else if (hit?.fault) this.selectFault(hit.fault);
         else if (hit) this.selectMessage(hit.message);
       }
       drag = null;
@@ -236,8 +218,8 @@ class Page {
     id('stage').style.cursor = hit ? 'pointer' : '';
     if (!hit) return;
     tip.replaceChildren();
-    if (hit.message !== undefined) {
-      for (const [name, value] of messageLines(run, hit.message)) tip.append(element('div', {}, element('b', {}, name), ` ${value}`));
+    if (hit.moment === undefined) {
+      for (const [name, value] of hit.fault ? faultLines(hit.fault) : messageLines(run, hit.message)) tip.append(element('div', {}, element('b', {}, name), ` ${value}`));
     } else {
       const record = run.moments[hit.moment], members = run.members.of(hit.moment);
       tip.append(element('div', {}, element('b', {}, laneName(run, run.lane[record])), ` ${clock(run.at[record])}`));
@@ -289,8 +271,7 @@ class Page {
   }
 
   mode(name) {
-    const all = ['folded', 'time', 'even'];
-    this.scale.mode = name ?? all[(all.indexOf(this.scale.mode) + 1) % all.length];
+    this.scale.mode = name ?? AXES[(AXES.indexOf(this.scale.mode) + 1) % AXES.length];
     id('mode').value = this.scale.mode;
     this.refilter();
     this.scale.fit();
@@ -301,24 +282,22 @@ class Page {
     this.paint();
   }
 
-  /** Filters anew and keeps what is selected where it was on the screen. */
-  refilter(first = false) {
-    const { scale, view } = this, k = view.selected;
-    const before = k >= 0 ? scale.xOfMoment(k) : 0;
+  /** Filters anew, and keeps the same part of the run on the screen. */
+  refilter() {
+    const { scale } = this, range = scale.range();
     applyFilter(this.run, this.filter);
     scale.lay(this.filter.shown);
-    if (!first) {
-      if (k >= 0) scale.left = scale.places[k] - before / scale.zoom;
-      scale.clamp();
-      this.syncFilters();
-    }
+    this.resized();
+    scale.show(range);
+    this.menu.update();
+    this.list.follow(this.view);
     const hidden = this.filter.lanes.size + this.filter.kinds.size + this.filter.classes.size + (this.filter.slot ? 1 : 0) - (this.filter.classes.has('burst') ? 1 : 0);
     id('filtered').textContent = hidden ? ` (${hidden})` : '';
     const bursts = this.filter.classes.has('burst') ? this.filter.empty : 0;
     const all = this.run.moments.length - bursts, shown = this.filter.visible.length;
     id('shown').textContent = shown < all ? `${shown.toLocaleString('en')} of ${all.toLocaleString('en')} shown` : '';
     this.showFound();
-    this.resized();
+    this.paint();
   }
 
   showFound() {
@@ -329,10 +308,10 @@ class Page {
   resized() {
     const stage = id('stage'), plot = id('plot');
     if (!this.view.layout && !stage.clientWidth) return;
-    const whole = Math.abs(this.scale.zoom - this.scale.minimum) < 1e-12;
+    const range = this.scale.range();
     this.scale.width = Math.max(100, stage.clientWidth);
     this.room = plot.clientHeight;
-    if (whole) this.scale.fit(); else this.scale.clamp();
+    this.scale.show(range);
     this.paint();
   }
 
@@ -347,7 +326,9 @@ class Page {
     view.layout = layLanes(run, filter, scale, this.room || 400);
     id('gutter').style.height = `${view.layout.height}px`;
     this.painter.draw(view);
-    fillGutter(id('gutter'), run, view.layout, filter, view.states, (lane) => {
+    // The states are those at the selected event, and would misdescribe any other part of the run.
+    const x = scale.xOfMoment(view.selected), states = x >= 0 && x <= scale.width ? view.states : null;
+    fillGutter(id('gutter'), run, view.layout, filter, states, (lane) => {
       if (filter.lanes.has(lane)) filter.lanes.delete(lane); else filter.lanes.add(lane);
       this.refilter();
     });
@@ -355,16 +336,19 @@ class Page {
     if (run.why) drawCurve(id('curve'), run.why, scale, this.painter.colours);
     this.list.view = view;
     this.list.fill();
+    const place = placeOf(this);
+    if (place !== this.place) writeAddressSoon(this.place = place);
   }
 
-  select(k, quiet = false) {
+  /** Selects a moment, and with it perhaps a message or a fault. */
+  select(k, { message = -1, fault = null } = {}) {
     const { run, view, scale } = this;
     if (k < 0 || k >= run.moments.length) return;
-    view.selected = k;
-    if (!quiet) view.selectedMessage = -1;
+    Object.assign(view, { selected: k, selectedMessage: message, selectedFault: fault });
     fillPanel(run, id('panel'), view, (other) => this.select(other));
     const x = scale.xOfMoment(k), edge = Math.min(120, scale.width / 5);
-    if (x < edge || x > scale.width - edge) scale.centre(scale.places[k]);
+    // The bar of a fault may begin far outside of the screen.
+    if (!fault && (x < edge || x > scale.width - edge)) scale.centre(scale.places[k]);
     this.list.follow(view);
     const record = run.moments[k];
     id('live').textContent = `${laneName(run, run.lane[record])}, ${clock(run.at[record], 1e3)}: ${momentLine(run, k)}`;
@@ -373,8 +357,13 @@ class Page {
 
   selectMessage(i) {
     const { messages } = this.run, at = messages.received[i] >= 0 ? messages.received[i] : messages.sent[i];
-    this.view.selectedMessage = i;
-    this.select(this.run.momentOf[at], true);
+    this.select(this.run.momentOf[at], { message: i });
+  }
+
+  /** Selects a fault where it takes effect, which for an armed one is after its record. */
+  selectFault(fault) {
+    const { run, scale } = this;
+    this.select(run.at[fault.record] === fault.at ? run.momentOf[fault.record] : scale.momentAt(fault.at), { fault });
   }
 
   /** Selects the next visible moment, optionally on the same lane; returns whether there was one. */
@@ -437,7 +426,6 @@ class Page {
     this.filter.past = past;
     this.filter.hops = this.view.hops;
     this.refilter();
-    this.list.follow(this.view);
   }
 
   nextHops(by) {
@@ -445,9 +433,14 @@ class Page {
     return all[Math.max(0, Math.min(all.length - 1, all.indexOf(this.view.hops) + by))];
   }
 
-  hops(hops) {
-    this.view.hops = hops;
+  setHops(hops) {
     id('hops').value = String(hops);
+    if (!id('hops').value) id('hops').value = String(ALL_HOPS);
+    this.view.hops = Number(id('hops').value);
+  }
+
+  hops(hops) {
+    this.setHops(hops);
     if (this.anchor < 0) this.togglePast();
     if (this.filter.past) this.only(true); else this.paint();
   }

@@ -21,7 +21,7 @@ class Minimap {
     c.fillStyle = colours.band;
     c.fillRect(0, 0, width, height);
     const x = (place) => place / scale.length * (width - 4) + 2;
-    for (const fault of run.faults) {
+    for (const fault of shownFaults(run, filter)) {
       const from = x(scale.placeOfTime(fault.at)), to = x(scale.placeOfTime(fault.end ?? fault.at));
       c.fillStyle = fault.kind === 'crash' ? colours.alarm : fault.kind === 'heal' ? colours.kept : colours.pause;
       c.globalAlpha = fault.end === null ? 0.9 : 0.35;

@@ -14,6 +14,10 @@ function fillPanel(run, panel, view, select) {
   if (broke && (run.broke >= 0 ? run.momentOf[run.broke] === k : run.code(record) === 'verdict')) {
     panel.append(element('p', { class: 'alarm' }, element('b', {}, broke.invariant), ` ${broke.what}`));
   }
+  if (view.selectedFault) {
+    const lines = faultLines(view.selectedFault).map(([name, value]) => element('div', {}, element('i', {}, name), ` ${value}`));
+    panel.append(element('div', { class: 'message chosen' }, ...lines));
+  }
   const lines = element('ul', { class: 'records' });
   for (const member of members) {
     lines.append(element('li', { class: member === record ? 'head' : '' }, brief(run.text(member))));
@@ -127,10 +131,16 @@ class List {
     root.addEventListener('scroll', () => this.fill());
   }
 
+  /** The visible moments, and the selected one even if a filter hides it. */
+  moments() {
+    const { filter: { visible, shown }, selected } = this.view;
+    return selected < 0 || shown[selected] ? visible : visible.toSpliced(visible.findLastIndex((k) => k < selected) + 1, 0, selected);
+  }
+
   fill() {
     const { run, root, rows, view } = this;
     if (!view) return;
-    const { visible } = view.filter;
+    const visible = this.moments();
     rows.style.height = `${visible.length * ROW}px`;
     const first = Math.max(0, Math.floor(root.scrollTop / ROW) - 4), last = Math.min(visible.length, first + Math.ceil(root.clientHeight / ROW) + 8);
     const found = new Set(view.filter.found);
@@ -154,7 +164,7 @@ class List {
   /** Brings the selected row into view. */
   follow(view) {
     this.view = view;
-    const { visible } = view.filter;
+    const visible = this.moments();
     this.rows.style.height = `${visible.length * ROW}px`;
     let low = 0, high = visible.length;
     while (low < high) { const mid = (low + high) >> 1; if (visible[mid] < view.selected) low = mid + 1; else high = mid; }

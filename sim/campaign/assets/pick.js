@@ -1,8 +1,11 @@
 // Finds the element under the pointer.
 
-/** `{ moment }` or `{ message }` near a point of the stage, or null. */
+/** `{ moment }`, `{ message }` or `{ fault }` near a point of the stage, or null. */
 function pick(run, painter, view, x, y) {
   const { scale, layout, filter } = view;
+  // Where bars overlap, the later one is in front.
+  const bar = painter.bars?.findLast(({ left, right, y: top }) => left <= x && x <= right && top <= y && y < top + FAULT_ROW);
+  if (bar) return { fault: bar.fault };
   let best = null, least = 11;
   const [first, last] = painter.range ?? [0, -1];
   for (let k = first; k <= last; k++) {
@@ -30,6 +33,11 @@ function toSegment(x, y, { x1, y1, x2, y2 }) {
   const dx = x2 - x1, dy = y2 - y1, square = dx * dx + dy * dy;
   const part = square ? Math.max(0, Math.min(1, ((x - x1) * dx + (y - y1) * dy) / square)) : 0;
   return Math.hypot(x - x1 - part * dx, y - y1 - part * dy);
+}
+
+/** The description of a fault, for the tooltip and the panel. */
+function faultLines({ text, at, end }) {
+  return [['fault', text], end === null ? ['at', clock(at, 1e3)] : ['from', `${clock(at, 1e3)} to ${clock(end, 1e3)}`]];
 }
 
 /** The description of a message, for the tooltip and the panel. */

@@ -6,6 +6,11 @@ const FLIGHT_MILLIS = 1200;
 /** Maximum milliseconds between two steps at speed 1 while no message flies. */
 const IDLE_MILLIS = 700;
 const NOTICE_MILLIS = 5000;
+/** The keys whose buttons may be clicked in quick succession. After any other, the pointer is on another button. */
+const REPEATABLE_KEYS = ['b', 'ArrowLeft', 'ArrowRight', ' ', 'f', '[', ']', 'u', 'i', 'n', 'm'];
+
+/** The fragment of the address: the token, and then what the page shows. */
+const [TOKEN] = location.hash.slice(1).split('&');
 
 /** @param {string} name */
 function part(name) { return /** @type {HTMLElement} */ (document.getElementById(name)); }
@@ -16,7 +21,7 @@ function part(name) { return /** @type {HTMLElement} */ (document.getElementById
  * @param {object} command
  */
 async function callServer(level, command) {
-  const request = { method: 'POST', headers: { 'Seedfast-Token': location.hash.slice(1) }, body: JSON.stringify({ level, ...command }) };
+  const request = { method: 'POST', headers: { 'Seedfast-Token': TOKEN }, body: JSON.stringify({ level, ...command }) };
   const response = await fetch('/api', request).catch(() => null);
   if (!response) throw new Error('the server has ended; run `play` again and open its new address');
   const answer = response.ok ? await response.json() : { refused: await response.text() };
@@ -44,8 +49,14 @@ class GamePage {
   canvas = /** @type {HTMLCanvasElement} */ (part('diagram'));
   stage = new Stage(part('cluster'), (selected) => this.enqueue(() => this.select(selected)));
 
-  /** @param {GameView} view */
-  constructor(view) {
+  /**
+   * @param {GameView} view
+   * @param {number} level
+   */
+  constructor(view, level) {
+    this.level = level;
+    /** @type {Map<number, number>} The version that this page has last shown of each level. */
+    this.versions = new Map([[level, view.version]]);
     this.model = new GameModel(view);
     this.history = new HistoryPainter(this.model, this.canvas);
     this.now = view.now;
@@ -90,14 +101,24 @@ class GamePage {
   }
 
   /**
+   * Sends a command about the game on this page, whatever other pages have done.
+   * @param {object} command
+   */
+  call(command, level = this.level) { return callServer(level, { version: this.versions.get(level), ...command }); }
+
+  address() { return `${TOKEN}&level=${this.level + 1}&version=${this.model.view.version}&at=${this.now}`; }
+
+  /**
    * Sends a command whose response is a new view.
    * @param {object} command
    */
   async load(command, level = this.level) {
-    this.model = new GameModel(await callServer(level, command));
+    this.model = new GameModel(await this.call(command, level));
     this.history = new HistoryPainter(this.model, this.canvas);
     this.now = this.model.view.now;
     this.level = level;
+    this.versions.set(level, this.model.view.version);
+    writeAddress(this.address());
     this.notify('');
   }
 
@@ -105,7 +126,7 @@ class GamePage {
     const { node } = this.selected;
     part('state').textContent = 'Pause to see it.';
     if (!this.inspector.open || this.isPlaying || node === undefined) return;
-    const { states } = await callServer(this.level, { command: 'inspect', now: this.now });
+    const { states } = await this.call({ command: 'inspect', now: this.now });
     part('state').textContent = states[node] ?? 'The process is down, or does not describe its state.';
   }
 
@@ -124,6 +145,7 @@ class GamePage {
     const button = /** @type {Element} */ (event.target).closest('button'), { key, move, time, level } = button?.dataset ?? {};
     // On a small screen, the moves for what was picked are below the fold.
     if (event.composedPath().includes(this.stage.root)) this.enqueue(() => part('controls').scrollIntoView({ block: 'nearest' }));
+    if (event.detail > 1 && !REPEATABLE_KEYS.includes(key ?? '')) return;
     if (key) this.enqueue(() => this.inputOf(key)?.());
     if (move) this.enqueue(() => this.move(JSON.parse(move)));
     if (time) this.enqueue(() => this.stopAt(Number(time)));
@@ -146,9 +168,9 @@ class GamePage {
       case 'f': return () => { this.speed = SPEEDS[(SPEEDS.indexOf(this.speed) + 1) % SPEEDS.length]; };
       case 'n': case 'l': case 'm': return () => this.selectNext(key);
       case 'Escape': return () => this.select({});
-      case 'x': return () => this.model.view.scheduled.some(({ at }) => at > this.now) && this.move({ kind: 'cancel-scheduled' });
+      case 'x': return () => this.model.cancellable(this.now).length && this.move({ kind: 'cancel-scheduled' });
       case 'u': return () => this.undo();
-      case 'a': return () => this.takeBack(0, this.model.view.start);
+      case 'a': return () => this.startOver();
       case 'i': return () => this.hintsAsked++;
       case 'g': return () => this.openLevel((this.level + 1) % this.model.view.levels.length);
       case 'w': return () => this.save();
@@ -192,6 +214,7 @@ class GamePage {
   /** @param {string} key */
   async moveByKey(key) {
     const kind = movesFor(this.model, this.now, this.selected).find((kind) => MOVES[kind].key === key);
+    if (this.now >= this.model.view.end) throw new Error('the run is over; rewind to make another move');
     if (!kind) throw new Error('that move does not apply here; select a node (N), a link (L) or a message (M)');
     await this.move({ kind, ...this.selected });
   }
@@ -203,17 +226,14 @@ class GamePage {
   }
 
   async undo() {
-    const { moves } = this.model.view, last = moves.at(-1);
-    if (last) await this.takeBack(moves.length - 1, Math.min(this.now, last.at - 1));
+    const { undo } = this.model.view;
+    this.isPlaying = false;
+    if (undo) await this.load({ command: 'view', ...undo });
   }
 
-  /**
-   * @param {number} kept The number of moves that stay.
-   * @param {number} now
-   */
-  async takeBack(kept, now) {
+  async startOver() {
     this.isPlaying = false;
-    await this.load({ command: 'take-back', kept, now });
+    await this.load({ command: 'take-back', kept: 0, now: this.model.view.start });
   }
 
   /** @param {number} level */
@@ -224,7 +244,7 @@ class GamePage {
 
   async save() {
     /** @type {{lines: string[][]}} */
-    const { lines } = await callServer(this.level, { command: 'save' });
+    const { lines } = await this.call({ command: 'save' });
     this.showDialog('Saved as a bundle', definitions(lines.map(([label, text]) => [label, element('code', {}, text)])));
   }
 
@@ -271,7 +291,7 @@ class GamePage {
     document.documentElement.dataset.theme = dark ? 'dark' : 'light';
     update(part('levels'), ...view.levels.map((title, level) => view.levels.length > 1
       && element('button', { 'data-level': level, 'aria-current': level === this.level }, `${level + 1} · ${title}`)));
-    update(part('title'), view.title);
+    update(part('title'), view.origin ? `${view.title}, ${view.origin}` : view.title);
     update(part('briefing'), view.briefing);
     update(part('hints'), ...hintsPanel(view.hints, this.hintsAsked));
     update(part('score'), ...scorePanel(model, now));
@@ -286,13 +306,20 @@ class GamePage {
     Object.assign(this.slider, { max: view.end, value: now, ariaValueText: part('now').textContent });
     this.history.drawUpTo(now, dark);
     this.stage.draw(model, now, this.selected, dark);
+    writeAddressSoon(this.address());
     cancelAnimationFrame(this.frameRequest);
     if (this.isPlaying) this.frameRequest = requestAnimationFrame(() => this.advance());
   }
 }
 
-// The address of a server that was started again on the same port differs only in its token.
+/** Shows the game that the address names. */
+async function openGame() {
+  const asked = new URLSearchParams(location.hash.slice(1));
+  const [level = 1, version, now] = ['level', 'version', 'at'].map((name) => numberIn(asked, name));
+  const view = await callServer(level - 1, { command: 'view', version, now });
+  Object.assign(window, { seedfast: new GamePage(view, level - 1) });
+}
+
+// The address of a server that was started again on the same port differs only in its fragment.
 window.onhashchange = () => location.reload();
-callServer(0, { command: 'view' }).then(
-  (view) => Object.assign(window, { seedfast: new GamePage(view) }),
-  (error) => { part('notice').textContent = error.message; });
+openGame().catch((error) => { part('notice').textContent = error.message; });

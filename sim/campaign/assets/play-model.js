@@ -12,6 +12,7 @@
  * @typedef {object} GameView What `Game::view` returns.
  * @property {string[]} levels
  * @property {string} title
+ * @property {string | null} origin The name of the run before the first move, if it is that of a seed or a bundle.
  * @property {string} briefing
  * @property {string[]} hints
  * @property {string[][]} captions
@@ -21,8 +22,10 @@
  * @property {number} now
  * @property {number | null} heal
  * @property {number} end
+ * @property {number} version Identifies these moves to the server.
+ * @property {{version: number, now: number | null} | null} undo
  * @property {MadeMove[]} moves
- * @property {{at: number, text: string}[]} scheduled The faults of the seed or the bundle.
+ * @property {{at: number, until: number | null, text: string}[]} scheduled The faults of the seed or the bundle, as they strike.
  * @property {Outage[]} outages
  * @property {object} picture
  */
@@ -60,7 +63,9 @@ class GameModel {
     const records = Array.from({ length: run.n }, (_, record) => record);
     /** @type {number[]} */
     this.stops = records.filter((record) => STEP_CODES.includes(run.code(record))).map((record) => run.at[record]);
+    /** The records that a node's tags quote: its lines, or its steps if the protocol does not log. */
     this.logged = records.filter((record) => run.code(record) === 'log');
+    if (!this.logged.length) this.logged = records.filter((record) => describedStep(run, record));
     /** @type {number[]} The nodes and clients. A level leaves out clients that begin after it, such as the probe. */
     this.endpoints = Array.from({ length: run.lanes }, (_, lane) => lane).filter((lane) =>
       lane < run.nodes || !view.scoring || run.at[run.messages.sent[run.messages.from.indexOf(lane)]] <= view.end);
@@ -81,6 +86,12 @@ class GameModel {
 
   /** @param {number} now */
   previousStop(now) { return this.stops[countUpTo(this.stops, now - 1) - 1] ?? 0; }
+
+  /**
+   * Returns the scheduled faults that a move can still remove or end.
+   * @param {number} now
+   */
+  cancellable(now) { return now < this.view.end ? this.view.scheduled.filter(({ at, until }) => at >= now || (until ?? 0) > now + 1) : []; }
 
   /** @param {number} now */
   outages(now) { return this.view.outages.filter(({ from, until }) => from <= now && now < (until ?? Infinity)); }
@@ -126,7 +137,7 @@ class GameModel {
     const own = this.outages(run.at[record]).filter((outage) => outage.node === node && outage.kind !== 'cut');
     const faults = [...new Set(own.map((outage) => outage.kind))];
     const warnings = faults.filter((kind) => kind !== 'down'), notes = run.head.names.slice(node, node + 1);
-    if (faults.includes('down')) return { role: state.role === 'power lost' ? 'no power' : 'down', faults, warnings, notes };
+    if (faults.includes('down')) return { role: ['up', 'not started'].includes(state.role) ? 'down' : state.role, faults, warnings, notes };
 
     const isCurrent = (/** @type {number} */ other) =>
       other <= record && run.lane[other] === node && run.incarnation[other] >= state.incarnation;
@@ -134,7 +145,7 @@ class GameModel {
     if (state.wall && Math.abs(state.wall) >= 5e8) warnings.push(`clock ${signed(Math.round(state.wall / 1e8) * 1e8)}`);
     if (state.kept.promised && state.kept.promised > 0) notes.push(`ballot ${ballotName(state.kept.promised)}`);
     if (state.kept.decided !== undefined && !this.view.scoring) notes.push(`slot ${state.kept.decided}`);
-    notes.push(...this.logged.filter(isCurrent).slice(-2).map((line) => brief(run.text(line)).replace(/^log /, '')));
+    notes.push(...this.logged.filter(isCurrent).slice(-2).map((line) => brief(run.text(line)).replace(/^(log|step) /, '')));
     return { role: state.role === 'not started' ? 'up' : state.role, faults, warnings, notes };
   }
 

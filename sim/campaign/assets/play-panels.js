@@ -16,8 +16,11 @@ const MOVES = {
   'hold': { label: 'Hold', key: 'h', about: 'The message waits until you release it' },
   'release': { label: 'Release', key: 'h', about: 'The message arrives', repairs: true },
   'drop': { label: 'Drop', key: 'd', about: 'The message is lost' },
-  'cancel-scheduled': { label: 'Cancel scheduled faults', key: 'x', about: 'The later faults of the seed or bundle are not injected' },
+  'cancel-scheduled': { label: 'Cancel scheduled faults', key: 'x', about: 'The faults of the seed or bundle end, and the later ones do not strike' },
 };
+
+/** Maximum number of scheduled faults in the panel, which is renewed in every frame. */
+const MOST_LISTED = 200;
 
 const GAME_KEYS = [
   ['Space', 'play, pause'], ['← →', 'step back, step'], ['B', 'rewind'], ['Home End', 'to the start, to the end'], ['F', 'speed'],
@@ -55,11 +58,15 @@ function definitions(pairs) {
  * @param {Selected} selected
  */
 function movesFor(model, now, { node, peer, message }) {
+  if (now >= model.view.end) return [];
+  // A level with a score keeps the links of its client open.
+  const mayBlock = (/** @type {number[]} */ ...ends) => !model.view.scoring || Math.max(...ends) < model.run.nodes;
   if (node === undefined) {
-    const state = model.packets(now).find((packet) => packet.id === message)?.state;
-    return state === 'flies' ? ['hold', 'drop'] : state === 'held' ? ['release'] : [];
+    const packet = model.packets(now).find(({ id }) => id === message);
+    if (packet?.state === 'flies') return mayBlock(packet.from, packet.to) ? ['hold', 'drop'] : ['drop'];
+    return packet?.state === 'held' ? ['release'] : [];
   }
-  if (peer !== undefined) return [model.isCut(node, peer, now) ? 'mend' : 'cut'];
+  if (peer !== undefined) return mayBlock(node, peer) ? [model.isCut(node, peer, now) ? 'mend' : 'cut'] : [];
   if (node >= model.run.nodes) return [];
   const { faults } = model.statuses(now)[node];
   return [
@@ -86,17 +93,20 @@ function controlsPanel(model, now, selected) {
   });
   const noun = node === undefined ? 'Message' : peer !== undefined ? 'Link' : node < model.run.nodes ? 'Node' : 'Client';
   const parts = [element('h3', {}, element('span', { class: 'soft' }, `${noun} `), subject), element('div', { class: 'moves' }, ...buttons)];
-  if (node === undefined) {
+  if (now >= model.view.end) {
+    parts.push(softLine('The run is over. Rewind to make another move.'));
+  } else if (node === undefined) {
     parts.push(element('pre', {}, model.run.messages.words(model.run.byName.get(message))));
     if (!buttons.length) parts.push(softLine('It is no longer in flight.'));
   } else if (peer === undefined) {
-    const links = model.peers(node).filter((other) => !model.view.scoring || other < model.run.nodes).map((other) => {
+    const links = model.peers(node).filter((other) => movesFor(model, now, { node, peer: other }).length).map((other) => {
       const isCut = model.isCut(node, other, now), move = { kind: isCut ? 'mend' : 'cut', node, peer: other };
       const properties = { 'data-move': JSON.stringify(move), 'aria-label': `${move.kind} ${model.subject(move)}`, class: isCut ? 'repair' : '' };
       return element('button', properties, `${isCut ? 'Repair ' : ''}${model.name(other)}`);
     });
-    parts.push(buttonRow(element('span', { class: 'soft' }, 'Cut link to'), ...links));
+    if (links.length) parts.push(buttonRow(element('span', { class: 'soft' }, 'Cut link to'), ...links));
   }
+  if (parts.length === 2 && !buttons.length) parts.push(softLine("The client's links stay open in this level, but you may drop its messages."));
   return parts;
 }
 
@@ -105,18 +115,22 @@ function controlsPanel(model, now, selected) {
  * @param {number} now
  */
 function schedulePanel(model, now) {
-  const { moves, scheduled, heal, scoring, end } = model.view, disabled = !moves.length;
+  const { moves, scheduled, heal, scoring, end, undo } = model.view, disabled = !undo;
   const entry = (/** @type {number} */ at, /** @type {string} */ text) => element('li', { class: at > now ? 'later' : '' },
-    element('button', { 'data-time': at, title: 'Go to this moment' }, element('span', { class: 'soft' }, `${clock(at, 1e6)} `), text));
+    element('button', { 'data-time': at, title: 'Go to this moment' }, element('span', { class: 'soft' }, `${clock(at, 1e3)} `), text));
   const parts = [element('h3', {}, 'Your moves'), buttonRow(keyButton('Undo', 'u', { disabled }), keyButton('Start over', 'a')),
     element('ol', {}, ...moves.toReversed().map((move) => entry(move.at, `${MOVES[move.kind].label}${model.subject(move) && ':'} ${model.subject(move)}`)))];
   // In a level, this would give the ending away.
   const { broken } = model.run.head;
   if (broken && !model.view.lesson) parts.push(element('ol', { class: 'broken' }, entry(end, `A judge fires: ${broken.invariant}`)));
-  const later = scheduled.filter(({ at }) => now < at && at <= end);
-  if (later.length) {
-    parts.push(buttonRow(keyButton(`Cancel scheduled faults (${later.length})`, 'x')),
-      element('ol', {}, ...later.slice(0, 5).map(({ at, text }) => entry(at, text))));
+  if (scheduled.length) {
+    const pending = model.cancellable(now);
+    const next = scheduled.findLastIndex(({ at }) => at < now) + 1;
+    const first = Math.max(0, Math.min(next - MOST_LISTED / 4, scheduled.length - MOST_LISTED)), listed = scheduled.slice(first, first + MOST_LISTED);
+    parts.push(element('h3', {}, 'Faults of this run'));
+    if (pending.length) parts.push(buttonRow(keyButton(`Cancel scheduled faults (${pending.length})`, 'x', { title: MOVES['cancel-scheduled'].about })));
+    parts.push(element('ol', { id: 'scheduled' }, ...listed.map(({ at, text }) => entry(at, text))));
+    if (listed.length < scheduled.length) parts.push(softLine(`These are the ${listed.length} of ${scheduled.length} around this time.`));
   }
   if (heal !== null && !scoring) {
     parts.push(buttonRow(softLine(now < heal ? `The scenario heals all faults at ${clock(heal, 1e6)}.`
@@ -143,8 +157,11 @@ function scorePanel({ view, run }, now) {
   const figure = (/** @type {string} */ label, /** @type {string} */ value, style = '') =>
     [element('small', {}, label), element('b', { class: style }, value)];
   if (!view.scoring) {
-    const isBroken = run.head.broken && now >= view.end;
-    return [element('div', {}, ...figure('Judges', isBroken ? 'fired' : 'all hold', isBroken ? 'broken' : 'held'))];
+    const { broken } = run.head;
+    if (now >= view.end) return [element('div', {}, ...figure('Judges', broken ? `${broken.invariant} fired` : 'all held', broken ? 'broken' : 'held'))];
+    // In a level, the ending stays a secret.
+    if (broken && !view.lesson) return [element('div', {}, ...figure('Judges', `${broken.invariant} will fire`, 'broken'))];
+    return [element('div', {}, ...(view.lesson ? figure('Judges', 'none has fired yet') : figure('Judges', 'all hold', 'held')))];
   }
   const { delay, stars } = scoreAt(view.scoring, now), { faults } = view.scoring;
   const left = faults - view.moves.filter((move) => move.costs && move.at <= now).length;

@@ -12,6 +12,7 @@ class Scale {
     this.left = 0;
     this.width = 1000;
     this.zoom = 1; // Pixels per unit of place.
+    this.asked = { range: null, left: this.left, zoom: this.zoom };
   }
 
   /** Lays the axis out anew; hidden moments take no room, except in true time. */
@@ -77,7 +78,12 @@ class Scale {
     this.left = Math.max(-room, Math.min(this.left, farthest));
   }
 
-  fit() { this.zoom = this.minimum; this.left = -MARGIN / this.zoom; this.clamp(); }
+  fit() {
+    this.zoom = this.minimum;
+    this.left = -MARGIN / this.zoom;
+    this.clamp();
+    this.asked = { range: null, left: this.left, zoom: this.zoom };
+  }
 
   zoomAt(x, factor) {
     const place = this.left + x / this.zoom;
@@ -85,6 +91,32 @@ class Scale {
     this.clamp();
     this.left = place - x / this.zoom;
     this.clamp();
+  }
+
+  /**
+   * The edges of the screen as fractional numbers of moments, which no filter changes; null for the whole run. Until the
+   * next pan or zoom it is the range that was asked for, even if a filter has left nothing of it.
+   */
+  range() {
+    const { left, zoom, places, asked } = this;
+    if (asked.left === left && asked.zoom === zoom) return asked.range;
+    if (zoom <= this.minimum) return null;
+    return [left, left + this.width / zoom].map((place) => {
+      const k = this.momentAtPlace(place);
+      if (k === 0 || k === places.length) return k ? k - 1 + place - places[k - 1] : place - places[0];
+      return k - (places[k] - place) / (places[k] - places[k - 1]);
+    });
+  }
+
+  /** Shows a result of `range`. */
+  show(range) {
+    const { places } = this, last = places.length - 1;
+    const placeOf = (edge) => {
+      const k = Math.max(0, Math.min(Math.floor(edge), last));
+      return places[k] + (edge - k) * (edge < 0 || k === last ? 1 : places[k + 1] - places[k]);
+    };
+    if (range) this.frame(...range.map(placeOf)); else this.fit();
+    this.asked = { range, left: this.left, zoom: this.zoom };
   }
 
   centre(place) { this.left = place - this.width / 2 / this.zoom; this.clamp(); }

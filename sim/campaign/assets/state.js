@@ -21,12 +21,12 @@ function stateAt(run, record) {
       Object.assign(node, { role: 'up', incarnation: run.incarnation[i], raw: {} });
       delete node.ballot;
     } else if (code === 'down') {
-      node.role = run.powerLosses.has(i) ? 'power lost' : 'crashed';
+      node.role = run.stopOf(i);
     } else if (code === 'halt') {
       node.role = 'halted';
     } else if (code === 'observe') {
       const step = run.stepOf.get(i);
-      if (step === undefined) observeRaw(node, run.text(i));
+      if (step === undefined) observeRaw(node, run, i);
       else observe(node, run.steps, step);
     }
     const clocks = run.clocks.get(i);
@@ -54,18 +54,32 @@ function observe(node, steps, step) {
 }
 
 /**
- * Whether a record is a step of `cx.step` that no specification has decoded. Its bytes tell a reader nothing.
- * @param {string} text
+ * Whether the bytes of an observation tell a reader nothing: it is a step of `cx.step` that no specification has decoded,
+ * or the scene names its steps and has left this one out.
+ * @param {Object} run
+ * @param {number} record
  * @returns {boolean}
  */
-function isUndecodedStep(text) {
-  return /^\s*observe\s+kind 250,/.test(text);
+function isUndecodedStep(run, record) {
+  const kind = /^\s*observe\s+kind (\d+),/.exec(run.text(record))?.[1];
+  return kind !== undefined && (kind === '250' || run.steps.record.length > 0);
 }
 
-function observeRaw(node, text) {
-  if (isUndecodedStep(text)) return;
-  const found = /kind (\d+), \d+ bytes ?(.*)$/.exec(text);
-  if (found) node.raw[`kind ${found[1]}`] = found[2] || 'seen';
+/**
+ * Returns the words with which the scene describes an observation, if it does.
+ * @param {Object} run
+ * @param {number} record
+ * @returns {string | undefined}
+ */
+function describedStep(run, record) {
+  return run.code(record) === 'observe' ? /^\s*step\s+(.*)/.exec(run.text(record))?.[1] : undefined;
+}
+
+function observeRaw(node, run, record) {
+  if (isUndecodedStep(run, record)) return;
+  const step = describedStep(run, record), found = /kind (\d+), \d+ bytes ?(.*)$/.exec(run.text(record));
+  if (step) node.raw['last step'] = step.length > 32 ? `${step.slice(0, 31)}…` : step;
+  else if (found) node.raw[`kind ${found[1]}`] = found[2] || 'seen';
 }
 
 /**
@@ -111,7 +125,7 @@ function leadershipsOf(run) {
   return leaderships;
 }
 
-/** Spans in which a node is up or down, in records: `{ node, from, to, up, power }`. */
+/** Spans in which a node is up or down, in records: `{ node, from, to, up, stop }`. */
 function incarnationsOf(run) {
   const spans = [], last = new Array(run.lanes).fill(null);
   for (let i = 0; i < run.n; i++) {
@@ -119,7 +133,7 @@ function incarnationsOf(run) {
     const isFirst = run.head.recordings && node < run.nodes && !last[node];
     if (code !== 'start' && code !== 'down' && !isFirst) continue;
     if (last[node]) last[node].to = i;
-    last[node] = { node, from: i, to: -1, up: code !== 'down', power: run.powerLosses.has(i) };
+    last[node] = { node, from: i, to: -1, up: code !== 'down', stop: run.stopOf(i) };
     spans.push(last[node]);
   }
   return spans;

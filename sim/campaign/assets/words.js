@@ -46,7 +46,7 @@ function momentLine(run, moment) {
   const observed = [];
   for (const member of run.members.of(moment)) {
     const isStep = run.stepOf.has(member) || /^\s*step /.test(run.text(member));
-    if (isStep || run.code(member) === 'log') observed.push(brief(run.text(member)).replace(/^(observe|log) /, ''));
+    if (isStep || run.code(member) === 'log') observed.push(brief(run.text(member)).replace(/^(observe|log|step) /, ''));
   }
   if (observed.length) line += ` → ${observed.join('; ')}`;
   return line;

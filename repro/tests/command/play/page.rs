@@ -4,34 +4,35 @@ use super::{ServedGame, scenarios, seedfast};
 use crate::browser::Browser;
 use crate::fakes::{Scratch, read_text};
 use seedfast::prelude::*;
+use serde_json::json;
 
-struct BrowserPlayer(Browser);
+pub(super) struct BrowserPlayer(pub(super) Browser);
 
 impl BrowserPlayer {
-    fn join(game: &ServedGame, scratch: &Scratch) -> Option<Self> {
+    pub(super) fn join(game: &ServedGame, scratch: &Scratch) -> Option<Self> {
         let mut browser = Browser::start(scratch)?;
         browser.open(&format!("http://{}/#{}", game.host, game.token));
         Some(BrowserPlayer(browser))
     }
 
-    fn settled(&mut self) -> &mut Browser {
+    pub(super) fn settled(&mut self) -> &mut Browser {
         self.0.wait_for("document.body.ariaBusy === 'false'");
         &mut self.0
     }
 
     /// Presses the keys whose names are separated by commas.
-    fn press(&mut self, keys: &str) {
+    pub(super) fn press(&mut self, keys: &str) {
         keys.split(',').for_each(|key| self.settled().press(key));
     }
 
     /// Returns the text of the first element that matches; nothing if there is none.
-    fn text(&mut self, selector: &str) -> String {
+    pub(super) fn text(&mut self, selector: &str) -> String {
         let text = self.settled().evaluate(&format!("document.querySelector({selector:?})?.textContent"));
         text.as_str().unwrap_or_default().to_owned()
     }
 
     #[track_caller]
-    fn sees(&mut self, selector: &str, expected: &str) {
+    pub(super) fn sees(&mut self, selector: &str, expected: &str) {
         let text = self.text(selector);
         assert!(
             text.contains(expected),
@@ -48,7 +49,7 @@ impl BrowserPlayer {
     }
 
     /// Saves the game, replays the bundle to the hash of the run on the page, and returns its path.
-    fn save_and_replay(&mut self, exit_code: u8) -> String {
+    pub(super) fn save_and_replay(&mut self, exit_code: u8) -> String {
         self.press("w");
         let (path, hash) = (self.text("dialog code"), self.0.evaluate("seedfast.model.run.head.hash"));
         self.press("Enter");
@@ -88,6 +89,60 @@ fn both_levels_are_played_saved_and_replayed_to_the_same_hash() {
     let (won, shrunk) = (player.save_and_replay(1), scratch.file("shrunk.repro"));
     seedfast(&["shrink", &won, "--test", "--jobs", "1", "--out", &shrunk]).exits(0).prints("#[test]");
     assert!(seedfast::judge_bundle(&scenarios(), &read_text(shrunk)).expect("it runs").broken.is_some());
+}
+
+#[test]
+fn a_page_keeps_its_moves_through_another_tab_a_rewind_and_a_reload() {
+    let scratch = Scratch::new("play-versions");
+    let game = ServedGame::start(scenarios(), &scratch, &[]);
+    let Some(mut player) = BrowserPlayer::join(&game, &scratch) else { return };
+    player.press("g,0,k,ArrowRight,1,p,ArrowRight,2,s");
+    let three = player.text("#schedule ol");
+    assert_eq!(three.matches(": n").count(), 3, "{three}");
+
+    // This is what Start over sends from another tab.
+    game.call(&json!({ "level": 1, "version": 3, "command": "take-back", "kept": 0, "now": 0 }));
+    assert!(read_text(player.save_and_replay(0)).contains("\"slow\""));
+
+    for replacement in ["Home,1,k", "a"] {
+        player.press(replacement);
+        assert!(!player.text("#schedule").contains("Slow down"));
+        player.press("u");
+        assert_eq!(player.text("#schedule ol"), three);
+    }
+
+    player.press("ArrowRight");
+    let now = player.text("#now");
+    player.0.wait_for("location.hash.endsWith(`at=${seedfast.now}`)");
+    game.call(&json!({ "level": 1, "version": 0, "command": "view" }));
+    player.0.reload();
+    player.sees("#title", "Find the bug");
+    assert_eq!((player.text("#schedule ol"), player.text("#now")), (three, now));
+    player.press("u");
+    assert_eq!(player.text("#schedule ol").matches(": n").count(), 2);
+}
+
+#[test]
+fn a_double_click_makes_one_move_and_no_move_is_offered_that_is_always_refused() {
+    let scratch = Scratch::new("play-offers");
+    let game = ServedGame::start(scenarios(), &scratch, &[]);
+    let Some(mut player) = BrowserPlayer::join(&game, &scratch) else { return };
+    player.press("0");
+    for button in ["[data-key=k]", "[data-key=p]", "[data-move]"] {
+        let point = player.settled().centre(&format!("#controls {button}"));
+        player.settled().click_at(&point, 1);
+        player.settled().click_at(&point, 2);
+        assert_eq!(player.settled().evaluate("seedfast.model.view.moves.length"), 1, "{button}");
+        player.press("u");
+    }
+
+    player.step_until(".packet", "request");
+    player.press("m");
+    assert_eq!(player.text("#controls .moves"), "Dropd");
+    player.press("0,l,l,l,l,l");
+    player.sees("#controls", "n0 – c0The client's links stay open");
+    player.press("End,0");
+    player.sees("#controls", "n0The run is over");
 }
 
 const MARKUP: &str = "<u>text</u>";

@@ -14,6 +14,7 @@ use crate::run::{events, execute};
 use crate::show::picture::PictureUse;
 use crate::show::{self, Drawing};
 use crate::store::bundle::Bundle;
+use crate::store::origin::RunOrigin;
 use crate::store::scenarios;
 use seedfast_sim::Scenario;
 use seedfast_sim::sorting::CollectTree;
@@ -73,14 +74,19 @@ impl Illustrator<'_> {
 
     fn failure(&self, failure: &FailedSeed, found: &Investigations) -> Result<Drawing, UserError> {
         let shrunk = found.get(&failure.bundle.key()).and_then(|found| found.shrunk_bundle.as_deref());
-        let bundle = shrunk.map_or_else(|| Ok(failure.bundle.clone()), Bundle::read)?;
+        let mut bundle = shrunk.map_or_else(|| Ok(failure.bundle.clone()), Bundle::read)?;
+        if shrunk.is_some() {
+            // The parts of a merged campaign may be from a release that did not always record this.
+            bundle.set_original_seed(failure.bundle.seed);
+        }
         bundle.plan.schedule.check().map_err(UserError::new)?;
         let scenario = scenarios::of_bundle(self.known, &bundle)?;
-        let drawing = self.draw(
+        let mut drawing = self.draw(
             scenario,
             Trial { seed: bundle.seed, plan: bundle.plan.clone() },
             Some(failure.kind()),
         )?;
+        drawing.origin = RunOrigin::of(&bundle, scenario);
         if bundle
             .verdict
             .is_some_and(|verdict| verdict.trace_hash != events::hash(drawing.outcome.trace_hash))

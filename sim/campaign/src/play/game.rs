@@ -2,14 +2,16 @@
 //!
 //! There is no live world. Every move runs the whole plan again, and the page plays back the result. Rewinding
 //! therefore needs no snapshots, and a saved game cannot differ from what the player saw.
+//!
+//! A move adds a version of the game and changes none. Each page names the version that it shows, so that several tabs
+//! do not disturb each other, and Undo returns to the previous version.
 
 use super::level::{Level, LevelGoal};
-use super::moves::{GamePosition, PlayerMove, is_disturbance, next_heal};
+use super::moves::{GamePosition, PlayerMove, next_heal};
 use super::outages::spares_a_majority;
 use super::run::{PlayedRun, watched};
 use crate::base::files;
 use crate::base::user_error::UserError;
-use crate::explain::faults::FaultWording;
 use crate::run::replayed;
 use crate::store::bundle::{self, Bundle};
 use seedfast_sim::deviation::Deviation;
@@ -17,6 +19,7 @@ use seedfast_sim::{Fault, Nanos, Plan, Timed};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::time::Duration;
 
 /// Maximum number of moves in a game, each of which keeps a schedule.
@@ -33,13 +36,29 @@ struct MadeMove {
     position: GamePosition,
 }
 
+/// The moves of a game after some commands.
+#[derive(Default)]
+struct GameVersion {
+    /// The moves in the order of time.
+    moves: Vec<Rc<MadeMove>>,
+    undo: Option<UndoTarget>,
+}
+
+/// The version that a command has changed.
+#[derive(Clone, Copy, Serialize)]
+struct UndoTarget {
+    version: usize,
+    /// The time that the page showed, if the command was a move.
+    now: Option<Nanos>,
+}
+
 /// A level in progress.
 pub(super) struct Game {
     pub(super) level: Level,
-    /// The run with all moves.
+    /// The run of the current version.
     pub(super) run: PlayedRun,
-    /// The moves in the order of time.
-    moves: Vec<MadeMove>,
+    versions: Vec<GameVersion>,
+    current: usize,
     /// The time of the decision without any move, from which the score counts.
     undisturbed: Option<Nanos>,
     watchdog: Duration,
@@ -48,7 +67,30 @@ pub(super) struct Game {
 impl Game {
     pub(super) fn new(level: Level, watchdog: Duration) -> Result<Self, UserError> {
         let run = PlayedRun::of(&level, level.plan.clone(), watchdog)?;
-        Ok(Game { undisturbed: run.decided_at, level, run, moves: Vec::new(), watchdog })
+        let versions = vec![GameVersion::default()];
+        Ok(Game { undisturbed: run.decided_at, level, run, versions, current: 0, watchdog })
+    }
+
+    fn moves(&self) -> &[Rc<MadeMove>] {
+        &self.versions[self.current].moves
+    }
+
+    /// Makes a version the current one.
+    pub(super) fn restore(&mut self, version: usize) -> Result<(), UserError> {
+        let GameVersion { moves, .. } = self.versions.get(version).ok_or_else(|| {
+            UserError::new("this game has no such version; open the address that `play` printed")
+        })?;
+        if version != self.current {
+            self.run = self.run_of(&self.position(moves))?;
+            self.current = version;
+        }
+        Ok(())
+    }
+
+    fn add_version(&mut self, moves: Vec<Rc<MadeMove>>, run: PlayedRun, now: Option<Nanos>) {
+        self.versions.push(GameVersion { moves, undo: Some(UndoTarget { version: self.current, now }) });
+        self.current = self.versions.len() - 1;
+        self.run = run;
     }
 
     /// Makes a move directly after `now`, in place of all later moves. A refused move changes nothing.
@@ -56,28 +98,28 @@ impl Game {
         if now >= self.run.end() {
             return Err(UserError::new("the run is over; rewind to make another move"));
         }
-        let kept = self.moves.partition_point(|made| made.at <= now);
+        let kept = self.moves().partition_point(|made| made.at <= now);
         if kept == MOST_MOVES {
             return Err(UserError::new(format!(
                 "a game has at most {MOST_MOVES} moves; save it and play its bundle"
             )));
         }
-        let before = self.position(kept);
-        let rewound = (kept < self.moves.len()).then(|| self.run_of(&before)).transpose()?;
+        let mut moves = self.moves()[..kept].to_vec();
+        let before = self.position(&moves);
+        let rewound = (kept < self.moves().len()).then(|| self.run_of(&before)).transpose()?;
         let position = before.after(action, now, rewound.as_ref().unwrap_or(&self.run), &self.level)?;
         let run = self.run_of(&position)?;
         let made = MadeMove { at: now + 1, action, costs: action.is_fault(), position };
         if made.costs {
-            self.check_rules(&self.moves[..kept], made.at, &run).map_err(UserError::new)?;
+            self.check_rules(&moves, made.at, &run).map_err(UserError::new)?;
         }
-        self.moves.truncate(kept);
-        self.moves.push(made);
-        self.run = run;
+        moves.push(Rc::new(made));
+        self.add_version(moves, run, Some(now));
         Ok(())
     }
 
     /// Checks a fault that strikes at `at` in `run`, after the `earlier` moves.
-    fn check_rules(&self, earlier: &[MadeMove], at: Nanos, run: &PlayedRun) -> Result<(), String> {
+    fn check_rules(&self, earlier: &[Rc<MadeMove>], at: Nanos, run: &PlayedRun) -> Result<(), String> {
         let LevelGoal::Delay { faults, .. } = self.level.goal else { return Ok(()) };
         let schedule = &run.plan.schedule;
         if next_heal(schedule, at).is_none() {
@@ -112,16 +154,17 @@ impl Game {
 
     /// Takes back all moves but the first `kept`.
     pub(super) fn take_back(&mut self, kept: usize) -> Result<(), UserError> {
-        if kept < self.moves.len() {
-            self.run = self.run_of(&self.position(kept))?;
-            self.moves.truncate(kept);
+        if kept < self.moves().len() {
+            let moves = self.moves()[..kept].to_vec();
+            let run = self.run_of(&self.position(&moves))?;
+            self.add_version(moves, run, None);
         }
         Ok(())
     }
 
-    /// Returns the position after the first `count` moves.
-    fn position(&self, count: usize) -> GamePosition {
-        match self.moves[..count].last() {
+    /// Returns the position after these moves.
+    fn position(&self, moves: &[Rc<MadeMove>]) -> GamePosition {
+        match moves.last() {
             Some(made) => made.position.clone(),
             None => GamePosition::new(self.level.plan.schedule.clone()),
         }
@@ -156,24 +199,18 @@ impl Game {
     /// Returns what the page needs around `now`; by default, around the last move. See `GameView` in `play-model.js`.
     pub(super) fn view(&self, now: Option<Nanos>) -> Value {
         let Game { level, run, .. } = self;
-        let now = now.or(self.moves.last().map(|made| made.at)).unwrap_or(level.start).min(run.end());
+        let now = now.or(self.moves().last().map(|made| made.at)).unwrap_or(level.start).min(run.end());
         let scoring = match level.goal {
             LevelGoal::Delay { faults, stars, .. } => {
                 json!({ "faults": faults, "stars": stars, "from": self.undisturbed })
             }
             LevelGoal::Violation => Value::Null,
         };
-        let wording = FaultWording::new(level.scenario, &run.plan.schedule);
-        let scheduled: Vec<_> = level
-            .plan
-            .schedule
-            .faults
-            .iter()
-            .filter(|timed| is_disturbance(&timed.fault) && run.plan.schedule.faults.contains(timed))
-            .map(|timed| json!({ "at": timed.at, "text": wording.of_planned(&timed.fault) }))
-            .collect();
+        let picture = run.picture(level, now);
+        let wording = picture.wording(level.scenario, &run.plan.schedule);
         json!({
             "title": level.title,
+            "origin": level.origin,
             "briefing": level.briefing,
             "hints": level.hints,
             "captions": level.captions,
@@ -183,10 +220,12 @@ impl Game {
             "now": now,
             "heal": next_heal(&run.plan.schedule, 0),
             "end": run.end(),
-            "moves": self.moves,
-            "scheduled": scheduled,
+            "version": self.current,
+            "undo": self.versions[self.current].undo,
+            "moves": self.moves().iter().map(Rc::as_ref).collect::<Vec<&MadeMove>>(),
+            "scheduled": self.position(self.moves()).scheduled(run, &wording),
             "outages": run.outages,
-            "picture": run.encode(level, now),
+            "picture": run.encode(level, &picture),
         })
     }
 }

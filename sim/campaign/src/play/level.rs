@@ -20,14 +20,14 @@ pub struct Level {
     pub scenario: &'static dyn Scenario,
     /// The seed of the draws that the plan leaves open.
     pub seed: u64,
+    /// The name of the run before the first move, unless the level has its own plan.
+    pub origin: Option<String>,
     /// The plan before the first move.
     pub plan: Plan,
     /// The true time at which the player takes over.
     pub start: Nanos,
     /// What the player plays for.
     pub goal: LevelGoal,
-    /// Describes an observation by its kind and bytes, for a protocol that does not log.
-    pub describe: fn(u8, &[u8]) -> Option<String>,
 }
 
 /// What the player plays for.
@@ -58,10 +58,10 @@ impl Level {
             lesson: "",
             scenario,
             seed,
+            origin: None,
             plan,
             start: 0,
             goal: LevelGoal::Violation,
-            describe: |_, _| None,
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The `play` command: a page on which a person injects the faults.
 //!
 //! [`http`] serves the [`page`] and passes its commands to a [`game`]. That turns [`moves`] into faults of a schedule,
-//! makes the [`run`] of the new plan, and checks the rules of its [`level`] against the [`outages`] in that run.
+//! makes the [`run`] of the new plan, and checks the rules of its [`level`] against the [`outages`] in that run. The
+//! faults that a seed or a bundle brings are [`scheduled`].
 
 mod game;
 mod http;
@@ -10,6 +11,7 @@ mod moves;
 mod outages;
 mod page;
 mod run;
+mod scheduled;
 
 use crate::base::text::{Console, shell_path};
 use crate::base::user_error::UserError;
@@ -20,6 +22,7 @@ use crate::options::words::FromWords;
 use crate::options::{moment, nanoseconds};
 use crate::run::trial::Trial;
 use crate::run::{execute, triggers};
+use crate::shrink::drawn;
 use crate::store::{bundle, scenarios, target};
 use game::Game;
 use level::Level;
@@ -56,6 +59,8 @@ pub(crate) struct PlayArgs {
 #[derive(Deserialize)]
 struct PageRequest {
     level: usize,
+    /// The version of the game that the page shows; by default, that of the latest command.
+    version: Option<usize>,
     #[serde(flatten)]
     command: PageCommand,
 }
@@ -135,16 +140,22 @@ fn select(
             target::warn(case.scenario, bundle, console);
         }
         let scenario = case.scenario;
+        let origin = Some(case.origin().to_string());
         let case = Trial { seed: case.seed, plan: case.plan };
-        let fixed = guarded(options.watchdog, move || triggers::at_fixed_times(scenario, case))?;
-        let case = fixed.ok_or_else(|| UserError::new("the run did not end in time; raise --watchdog"))??;
-        return Ok(vec![Level::new(scenario, case.seed, case.plan)]);
+        // A player can only cancel a fault that has an entry of its own.
+        let list = move || {
+            let case = triggers::listed(scenario, &case)?.unwrap_or(case);
+            drawn::listed(scenario, &case).map(|listed| listed.unwrap_or(case))
+        };
+        let case = guarded(options.watchdog, list)?
+            .ok_or_else(|| UserError::new("the run did not end in time; raise --watchdog"))??;
+        return Ok(vec![Level { origin, ..Level::new(scenario, case.seed, case.plan) }]);
     }
     let scenario = named?;
     let mut plan = execute::plan(scenario, 0)?;
     plan.schedule.remove_triggers();
     plan.remove(&seedfast_sim::PlanKey::RareBranches);
-    plan.schedule.faults.retain(|timed| !moves::is_disturbance(&timed.fault));
+    plan.schedule.faults.retain(|timed| !scheduled::is_disturbance(&timed.fault));
     Ok(vec![Level::new(scenario, 0, plan)])
 }
 
@@ -171,6 +182,9 @@ fn answer(
 ) -> Result<Value, UserError> {
     let titles: Vec<_> = games.iter().map(|game| game.level.title).collect();
     let game = games.get_mut(request.level).ok_or_else(|| UserError::new("there is no such level"))?;
+    if let Some(version) = request.version {
+        game.restore(version)?;
+    }
     let now = match request.command {
         PageCommand::View { now } => now,
         PageCommand::Move { now, action } => game.play(now, action).map(|()| None)?,

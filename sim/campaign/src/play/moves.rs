@@ -1,4 +1,4 @@
-//! The moves of a player, as changes of a schedule. No move changes what happened before it.
+//! The moves of a player, as changes of a schedule. A move leaves what happened before its instant.
 //!
 //! A lasting fault is scheduled until the heal, and a repair shortens it. So a saved game has the same few kinds of
 //! faults as a drawn schedule.
@@ -6,7 +6,9 @@
 use super::level::Level;
 use super::outages::OutageKind;
 use super::run::PlayedRun;
+use super::scheduled::{self, StruckEntry, is_cancellable, shorten};
 use crate::base::user_error::UserError;
+use crate::explain::faults::FaultWording;
 use crate::show::messages::Class;
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::{Cut, Fault, Loss, Nanos, Schedule, Target, Timed};
@@ -54,11 +56,6 @@ impl PlayerMove {
     }
 }
 
-/// Whether a fault disturbs a run. The heal and the commands of operators belong to the scenario.
-pub(super) fn is_disturbance(fault: &Fault) -> bool {
-    *fault != Fault::Heal && !fault.is_command() && fault.strike().is_none()
-}
-
 /// Returns the time of the first heal after `now`.
 pub(super) fn next_heal(schedule: &Schedule, now: Nanos) -> Option<Nanos> {
     schedule
@@ -73,13 +70,28 @@ pub(super) fn next_heal(schedule: &Schedule, now: Nanos) -> Option<Nanos> {
 #[derive(Clone)]
 pub(super) struct GamePosition {
     pub(super) schedule: Schedule,
+    /// For each fault of the schedule, whether the level has brought it and the player can cancel it.
+    is_scheduled: Vec<bool>,
     /// The faults that the player has aimed at single messages, by the identifiers of these.
     intercepted: Vec<(u64, Timed)>,
 }
 
 impl GamePosition {
     pub(super) fn new(schedule: Schedule) -> Self {
-        GamePosition { schedule, intercepted: Vec::new() }
+        let is_scheduled = schedule.faults.iter().map(|timed| is_cancellable(&timed.fault)).collect();
+        GamePosition { schedule, is_scheduled, intercepted: Vec::new() }
+    }
+
+    /// Returns the level's faults that strike in `run`, which is the run of this position.
+    pub(super) fn scheduled(&self, run: &PlayedRun, wording: &FaultWording<'_>) -> Vec<StruckEntry> {
+        let mut struck = scheduled::struck(run, wording);
+        struck.retain(|entry| self.is_scheduled[entry.index]);
+        struck
+    }
+
+    fn remove(&mut self, index: usize) {
+        self.schedule.faults.remove(index);
+        self.is_scheduled.remove(index);
     }
 
     /// Returns the position after a move. `run` is the run of this position, which the player has seen up to and
@@ -151,15 +163,27 @@ impl PositionEdit<'_> {
             PlayerMove::Hold { message } => self.intercept(message, Some(self.horizon()))?,
             PlayerMove::Drop { message } => self.intercept(message, None)?,
             PlayerMove::Release { message } => self.release(message)?,
-            PlayerMove::CancelScheduled => {
-                let scheduled = self.level.plan.schedule.faults.clone();
-                let stays = |timed: &Timed| {
-                    timed.at <= self.now || !is_disturbance(&timed.fault) || !scheduled.contains(timed)
-                };
-                self.position.schedule.faults.retain(stays);
-            }
+            PlayerMove::CancelScheduled => self.cancel_scheduled(),
         }
         Ok(())
+    }
+
+    /// Ends the level's faults that last, and removes those that have not struck before this instant. The instant itself
+    /// counts, because no time precedes a fault at 0 s. Messages that a `Late` strike would deliver after its new end
+    /// arrive on time, which is the one change to the past.
+    fn cancel_scheduled(&mut self) {
+        let position = &mut self.position;
+        let wording = FaultWording::new(self.level.scenario, &position.schedule);
+        let mut is_removed = position.is_scheduled.clone();
+        for entry in position.scheduled(self.run, &wording).iter().filter(|entry| entry.at < self.now) {
+            is_removed[entry.index] = false;
+            if entry.until.is_some_and(|until| until > self.at) {
+                shorten(&mut position.schedule.faults[entry.index].fault, self.at - entry.began);
+            }
+        }
+        for index in (0..is_removed.len()).rev().filter(|index| is_removed[*index]) {
+            position.remove(index);
+        }
     }
 
     /// The time at which a fault ends unless the player repairs it.
@@ -177,6 +201,7 @@ impl PositionEdit<'_> {
         let faults = &mut self.position.schedule.faults;
         let index = faults.iter().rposition(|other| other.at <= timed.at).map_or(0, |index| index + 1);
         faults.insert(index, timed);
+        self.position.is_scheduled.insert(index, false);
     }
 
     fn begin(&mut self, kind: OutageKind, fault: Fault) -> EditResult {
@@ -191,15 +216,9 @@ impl PositionEdit<'_> {
     fn end(&mut self, kind: OutageKind) -> EditResult {
         let mut outages = self.run.outages_at(self.now).filter(|outage| outage.kind == kind).peekable();
         outages.peek().ok_or("there is no such fault to repair")?;
-        for index in outages.filter_map(|outage| outage.fault) {
-            let Timed { at: began, fault } = &mut self.position.schedule.faults[index];
-            if !fault.is_plain() {
-                continue;
-            }
-            if let Fault::Partition { lasts, .. } | Fault::Impair { lasts, .. } = fault {
-                *lasts = Some(self.at - *began);
-            } else if let Some(lasts) = fault.lasts_mut() {
-                *lasts = self.at - *began;
+        for outage in outages {
+            if let Some(timed) = outage.fault.and_then(|index| self.position.schedule.faults.get_mut(index)) {
+                shorten(&mut timed.fault, self.at - outage.from);
             }
         }
         Ok(())
@@ -233,14 +252,14 @@ impl PositionEdit<'_> {
     /// Lets a held message arrive now, or when it was due if that is later.
     fn release(&mut self, id: u64) -> EditResult {
         const NOT_HELD: &str = "that message is not being held";
-        let GamePosition { schedule, intercepted } = &mut self.position;
+        let GamePosition { schedule, intercepted, .. } = &mut self.position;
         let (_, held) = intercepted.extract_if(.., |(message, _)| *message == id).next().ok_or(NOT_HELD)?;
         let index = schedule.faults.iter().position(|timed| *timed == held).ok_or(NOT_HELD)?;
         let Some(Deviation::Message { from, to, skip, delay: Some(delay) }) = held.fault.deviation() else {
             return Err(NOT_HELD);
         };
         match self.at.saturating_sub(held.at) {
-            0 => _ = schedule.faults.remove(index),
+            0 => self.position.remove(index),
             waited if waited > delay => return Err(NOT_HELD),
             waited => {
                 schedule.faults[index].fault =

@@ -1,8 +1,10 @@
 //! The periods in which a node or a link does not work, read from a trace; and the rule that spares a majority.
 
+use crate::explain::faults::{self, FaultWording};
 use crate::run::events;
+use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Actor, EventKind, TurnCause};
-use seedfast_sim::{Fault, Impairment, Nanos, Schedule};
+use seedfast_sim::{Fault, Impairment, Nanos, Schedule, Target};
 use serde::Serialize;
 
 /// What does not work.
@@ -36,7 +38,7 @@ impl OutageKind {
 pub(super) struct Outage {
     #[serde(flatten)]
     pub(super) kind: OutageKind,
-    from: Nanos,
+    pub(super) from: Nanos,
     /// `None` if it lasts to the end of the run.
     until: Option<Nanos>,
     /// The index in the schedule of the lasting fault that causes it.
@@ -51,46 +53,33 @@ impl Outage {
 }
 
 /// Returns all outages of a run.
-pub(super) fn of(trace: &[u8], schedule: &Schedule) -> Vec<Outage> {
+pub(super) fn of(trace: &[u8], schedule: &Schedule, wording: &FaultWording<'_>) -> Vec<Outage> {
     let mut outages: Vec<Outage> = Vec::new();
-    let plain = |index: usize| Some(&schedule.faults[index].fault).filter(|fault| fault.is_plain());
-    let cause = |outage: &Outage| outage.fault.and_then(plain);
-    let indices = schedule.indices_by_number();
-    let index_of = |number: u32| *indices.get(number as usize)?;
     for event in events::read(trace) {
-        let at = event.at.as_nanos();
-        let begin = |kind, fault| Outage { kind, from: at, until: None, fault };
-        let mut end = |ends: &dyn Fn(&Outage) -> bool| {
-            for outage in outages.iter_mut().filter(|outage| ends(outage)) {
-                outage.until.get_or_insert(at);
-            }
-        };
-        match (event.what, event.who) {
-            (EventKind::Down { .. }, Actor::Node(node)) => {
-                outages.push(begin(OutageKind::Down { node }, None))
-            }
-            (EventKind::Turn { reason: TurnCause::Start { .. }, .. }, Actor::Node(node)) => {
-                end(&|outage| outage.kind == OutageKind::Down { node });
-            }
-            (EventKind::FaultEnded { number }, _) if let Some(index) = index_of(number) => {
-                end(&|outage| outage.fault == Some(index))
-            }
-            (EventKind::Fault { number, target, .. }, _) => {
-                let Some(fault) = index_of(number).and_then(plain) else {
-                    continue;
-                };
-                // The trace has no record for the end of a fault that is healed or replaced.
-                match fault {
-                    Fault::Heal => end(&|outage| !matches!(cause(outage), None | Some(Fault::Impair { .. }))),
-                    Fault::Partition { .. } => {
-                        end(&|outage| matches!(cause(outage), Some(Fault::Partition { .. })))
-                    }
-                    _ => {}
+        let Actor::Node(node) = event.who else { continue };
+        let (kind, at) = (OutageKind::Down { node }, event.at.as_nanos());
+        match event.what {
+            EventKind::Down { .. } => outages.push(Outage { kind, from: at, until: None, fault: None }),
+            EventKind::Turn { reason: TurnCause::Start { .. }, .. } => {
+                for outage in outages.iter_mut().filter(|outage| outage.kind == kind) {
+                    outage.until.get_or_insert(at);
                 }
-                let kinds = caused_by(fault, target.unwrap_or_default(), schedule);
-                outages.extend(kinds.into_iter().map(|kind| begin(kind, index_of(number))));
             }
             _ => {}
+        }
+    }
+    for fault in faults::injected(schedule, trace, wording) {
+        let mut parts = fault.parts();
+        if let (Some(&StrikeEffect::Stall { lasts, is_isolated: true }), Some(node)) =
+            (fault.what.effect(), fault.target)
+        {
+            parts.push((node, Fault::Isolate { target: Target::Node(node), clients_too: false, lasts }));
+        }
+        for (node, part) in parts {
+            let end = fault.end.min(fault.at.saturating_add(part.lasts().unwrap_or(Nanos::MAX)));
+            let until = (end < Nanos::MAX).then_some(end);
+            let outage = |kind| Outage { kind, from: fault.at, until, fault: Some(fault.index) };
+            outages.extend(caused_by(&part, node, schedule).into_iter().map(outage));
         }
     }
     outages

@@ -4,12 +4,14 @@ use super::level::{Level, LevelGoal};
 use super::outages::{self, Outage};
 use crate::base::user_error::UserError;
 use crate::base::watchdog;
+use crate::explain::{self, faults::FaultWording};
 use crate::run::events::{self, Descriptions};
 use crate::run::execute;
 use crate::show;
 use crate::show::picture::{Picture, RunResults};
-use seedfast_sim::trace::{EventKind, Memory};
-use seedfast_sim::{DescribedWrite, Nanos, Plan, RunOutput, RunRequest, World};
+use seedfast_sim::explanation::{ActionKind, ExplanationRequest, ProgramAction};
+use seedfast_sim::trace::Memory;
+use seedfast_sim::{DescribedWrite, Nanos, NoTrace, Plan, ProgramFault, RunOutput, RunRequest, World};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -22,6 +24,8 @@ pub(super) struct PlayedRun {
     pub(super) output: RunOutput,
     pub(super) trace: Vec<u8>,
     pub(super) outages: Vec<Outage>,
+    /// The preemptions of threads, if the plan lists any.
+    pub(super) preemptions: Vec<ProgramAction>,
     writes: Vec<DescribedWrite>,
     /// The time of the decision, in a level that is about delaying it.
     pub(super) decided_at: Option<Nanos>,
@@ -39,8 +43,18 @@ impl PlayedRun {
                 LevelGoal::Delay { decided_at, .. } => decided_at(&output.events),
                 LevelGoal::Violation => None,
             };
-            let outages = outages::of(&memory.0, &plan.schedule);
-            Ok(PlayedRun { plan, output, trace: memory.0, outages, writes, decided_at })
+            let outages =
+                outages::of(&memory.0, &plan.schedule, &FaultWording::new(scenario, &plan.schedule));
+            let mut preemptions = Vec::new();
+            let mut of_programs = plan.schedule.faults.iter().filter_map(|timed| timed.fault.program());
+            if of_programs.any(|fault| matches!(fault, ProgramFault::Preemption { .. }))
+                && let Some(explanation) =
+                    explain::explain(scenario, ExplanationRequest::of(request), &mut NoTrace)?
+            {
+                preemptions = explanation.actions;
+                preemptions.retain(|action| action.kind == ActionKind::Switch);
+            }
+            Ok(PlayedRun { plan, output, trace: memory.0, outages, preemptions, writes, decided_at })
         })
     }
 
@@ -67,24 +81,14 @@ impl PlayedRun {
             broken: self.output.outcome.broken.as_ref().filter(|_| ahead.is_none()),
             is_judged_at_end: self.output.is_judged_at_end,
         };
-        let mut picture = Picture::of(&results, WINDOW);
-        for (record, event) in
-            picture.records.iter_mut().zip(events::read(trace).skip(picture.left_out as usize))
-        {
-            if let EventKind::Observe { kind, bytes } = event.what
-                && let Some(text) = (level.describe)(kind, bytes)
-            {
-                (record.code, record.text) = ("log".to_owned(), format!("  log {text}"));
-            }
-        }
-        picture
+        Picture::of(&results, WINDOW)
     }
 
-    /// Returns the picture around `now` in the encoding of `show`.
-    pub(super) fn encode(&self, level: &Level, now: Nanos) -> Value {
+    /// Returns a picture of it in the encoding of `show`.
+    pub(super) fn encode(&self, level: &Level, picture: &Picture) -> Value {
         let RunOutput { outcome, is_judged_at_end, .. } = &self.output;
         let head = show::head(level.scenario, level.seed, &self.plan, outcome, *is_judged_at_end);
-        let mut data = show::columns::encode(&self.picture(level, now), &head);
+        let mut data = show::columns::encode(picture, &head);
         data["actions"] = json!([]);
         data
     }

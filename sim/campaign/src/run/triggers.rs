@@ -4,8 +4,6 @@ use super::events;
 use super::rerun::Subject;
 use super::trial::Trial;
 use crate::base::user_error::UserError;
-use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::trace::EventKind;
 use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed, World};
 
@@ -14,10 +12,6 @@ const EXTRA_WAIT: Nanos = 1_000_000_000;
 
 fn trace_of(scenario: &'static dyn Scenario, case: &Trial) -> Result<Vec<u8>, UserError> {
     Ok(Subject { scenario, seed: case.seed, plan: &case.plan }.record(&mut World::new())?.1)
-}
-
-fn triggered(timed: &Timed) -> Option<&PlannedStrike> {
-    timed.fault.strike().filter(|strike| strike.is_triggered())
 }
 
 fn change_wait(timed: &mut Timed, change: &dyn Fn(Option<Nanos>) -> Option<Nanos>) {
@@ -60,30 +54,4 @@ pub(crate) fn listed(scenario: &'static dyn Scenario, case: &Trial) -> Result<Op
     let mut listed = case.clone();
     listed.plan.list_drawn_strikes(&mut events::read(&trace_of(scenario, case)?));
     Ok(Some(listed))
-}
-
-/// Returns the same run with plain faults at fixed times instead, which a player can foresee and repair.
-pub(crate) fn at_fixed_times(scenario: &'static dyn Scenario, case: Trial) -> Result<Trial, UserError> {
-    let mut case = listed(scenario, &case)?.unwrap_or(case);
-    if case.plan.schedule.faults.iter().all(|timed| triggered(timed).is_none()) {
-        return Ok(case);
-    }
-    let trace = trace_of(scenario, &case)?;
-    let faults = &mut case.plan.schedule.faults;
-    for event in events::read(&trace) {
-        if let EventKind::Fault { number, .. } = event.what
-            && let Some(mut strike) = faults.get(number as usize).and_then(triggered).cloned()
-        {
-            let at = event.at.as_nanos();
-            let mut plain = strike.effect.parts();
-            if plain.is_empty() {
-                strike.moment = None;
-                plain.push(strike.into());
-            }
-            faults.extend(plain.into_iter().map(|fault| Timed::new(at, fault)));
-        }
-    }
-    faults.retain(|timed| triggered(timed).is_none());
-    faults.shared_sort_by_key(|timed| timed.at);
-    Ok(case)
 }

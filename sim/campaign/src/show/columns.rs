@@ -3,7 +3,7 @@
 
 use super::messages::Class;
 use super::picture::Picture;
-use super::record::{RecordDetail, WORLD};
+use super::record::WORLD;
 use seedfast_sim::BTreeMap;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -59,9 +59,10 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
         "monotonic": picture.clocks.iter().map(|clock| clock.monotonic).collect::<Vec<_>>(),
         "wall": deltas(picture.clocks.iter().map(|clock| clock.wall_ahead)),
     });
-    let kinds = kinds(picture);
+    // Kinds that share a name, as both directions of TCP do, are one kind to a reader.
+    let mut names = Texts::default();
     let classes: BTreeMap<Class, usize> =
-        kinds.keys().zip(0..).map(|(class, place)| (*class, place)).collect::<BTreeMap<_, _>>();
+        kinds(picture).into_iter().map(|(class, name)| (class, names.place(&name))).collect();
     let all = &picture.messages;
     let due = |copy: usize| -> Vec<i64> {
         // Nanoseconds after the send; -1 if the message never arrives.
@@ -103,7 +104,6 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
         "ballot": deltas(steps.values().map(|step| step.ballot.map_or(-1, as_number))),
         "slot": deltas(steps.values().map(|step| step.slot.map_or(-1, as_number))),
     });
-    let is_power_loss = |record: &usize| picture.records[*record].detail == Some(RecordDetail::PowerLoss);
     json!({
         "head": head,
         "nodes": picture.nodes,
@@ -111,14 +111,14 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
         "end": picture.end,
         "leftOut": picture.left_out,
         "broke": picture.broke,
-        "kinds": kinds.values().collect::<Vec<_>>(),
+        "kinds": names.all,
         "records": records,
         "clocks": clocks,
         "messages": messages,
         "edges": edges,
         "steps": steps,
         "faults": picture.spans(),
-        "powerLosses": Vec::from_iter((0..picture.records.len()).filter(is_power_loss)),
+        "stops": picture.stops.iter().map(|(record, cause)| (record, cause.state())).collect::<Vec<_>>(),
         "images": picture.images,
         "codes": codes.all,
         "texts": texts.all,

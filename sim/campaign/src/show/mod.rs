@@ -39,6 +39,7 @@ use crate::run::known;
 use crate::run::replayed::final_states;
 use crate::run::trial::Trial;
 use crate::store::bundle;
+use crate::store::origin::RunOrigin;
 use crate::store::target;
 use picture::{MOST_RECORDS, Picture, PictureUse, RunResults};
 use seedfast_boundary::ObservationKind;
@@ -81,14 +82,14 @@ pub(crate) fn show(
         Some(broken) => {
             let violation = &broken.violation;
             format!(
-                "{}  {}, seed {seed}\n\n  {}  {}\n",
+                "{}  {}\n\n  {}  {}\n",
                 paint.bad("BROKEN"),
-                scenario.name(),
+                drawing.title(),
                 paint.bold(&violation.invariant),
                 violation.what
             )
         }
-        None => format!("{}  {}, seed {seed}\n\n", paint.good("HELD"), scenario.name()),
+        None => format!("{}  {}\n\n", paint.good("HELD"), drawing.title()),
     };
     let kib = page.len().div_ceil(1024);
     text.push_str(&format!("  the picture  {} ({records} events, {kib} KiB)\n", path.display()));
@@ -118,7 +119,8 @@ pub(crate) struct Drawing {
     /// How each process describes its state at the end.
     states: Vec<Option<String>>,
     pub(crate) operations: Vec<PlottedOperation>,
-    pub(crate) title: String,
+    scenario: &'static str,
+    pub(crate) origin: RunOrigin,
     head: Value,
 }
 
@@ -127,13 +129,19 @@ impl Drawing {
     pub(crate) fn of(case: &target::ReplayTarget, watchdog: Duration) -> Result<Self, UserError> {
         let (scenario, seed, plan) = (case.scenario, case.seed, case.plan.clone());
         let kind = case.kind();
-        watchdog::guarded(watchdog, move || draw(scenario, seed, &plan, kind, MOST_RECORDS, PictureUse::Page))?.ok_or_else(|| {
+        let drawing = watchdog::guarded(watchdog, move || draw(scenario, seed, &plan, kind, MOST_RECORDS, PictureUse::Page))?.ok_or_else(|| {
             UserError::new(format!(
                 "seed {seed} of scenario `{}` took longer than {watchdog:?}, so there is no complete run to draw; use \
                  a longer --watchdog, or see how far it gets with replay --until",
                 scenario.name(),
             ))
-        })?
+        })??;
+        Ok(Drawing { origin: case.origin(), ..drawing })
+    }
+
+    /// Returns the name of the run.
+    pub(crate) fn title(&self) -> String {
+        format!("{}, {}", self.scenario, self.origin)
     }
 
     pub(crate) fn faults(&self) -> &[InjectedFault] {
@@ -144,7 +152,7 @@ impl Drawing {
     pub(crate) fn page(&self, why: Option<&Value>) -> String {
         let mut data = self.data(why);
         secrets::mask_json(&mut data);
-        page::page(&secrets::mask(&self.title), &data)
+        page::page(&secrets::mask(&self.title()), &data)
     }
 
     fn data(&self, why: Option<&Value>) -> Value {
@@ -153,6 +161,7 @@ impl Drawing {
         let explanation = self.explanation.as_ref().unwrap_or(&none);
         data["actions"] = json!(actions::of(explanation, &self.picture));
         data["programs"] = json!(explanation.nodes);
+        data["head"]["title"] = self.title().into();
         data["why"] = why.cloned().into();
         data
     }
@@ -234,7 +243,6 @@ fn draw(
         instants.dedup();
     }
     let head = head(scenario, seed, plan, &outcome, is_judged_at_end);
-    let title = format!("{} {seed}", scenario.name());
     Ok(Drawing {
         outcome,
         is_judged_at_end,
@@ -245,7 +253,8 @@ fn draw(
         state_changes,
         states: final_states(&world, plan),
         operations,
-        title,
+        scenario: scenario.name(),
+        origin: RunOrigin::Seed(seed),
         head,
     })
 }

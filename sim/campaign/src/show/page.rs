@@ -10,9 +10,10 @@ const STYLE: &str = include_str!("../../assets/show.css");
 
 /// The scripts that draw the diagram, here and in `play`. They are concatenated in this order: each may use the
 /// definitions of those before it.
-pub(crate) const DIAGRAM_SCRIPTS: [&str; 11] = [
+pub(crate) const DIAGRAM_SCRIPTS: [&str; 12] = [
     include_str!("../../assets/data.js"),
     include_str!("../../assets/words.js"),
+    include_str!("../../assets/address.js"),
     include_str!("../../assets/programs.js"),
     include_str!("../../assets/curve.js"),
     include_str!("../../assets/state.js"),
@@ -25,11 +26,13 @@ pub(crate) const DIAGRAM_SCRIPTS: [&str; 11] = [
 ];
 
 /// The scripts of the rest of the page.
-const SCRIPTS: [&str; 5] = [
+const SCRIPTS: [&str; 7] = [
     include_str!("../../assets/cycle.js"),
     include_str!("../../assets/pick.js"),
     include_str!("../../assets/minimap.js"),
     include_str!("../../assets/panel.js"),
+    include_str!("../../assets/menu.js"),
+    include_str!("../../assets/place.js"),
     include_str!("../../assets/main.js"),
 ];
 

@@ -5,11 +5,11 @@ use super::messages::{Class, Messages, ShownMessage};
 use super::record::{self, RecordDetail, ShownRecord, WORLD};
 use super::steps::{self, ExplainedStep, RawObservation};
 use super::{columns, spans};
-use crate::explain::faults::{self, FaultWording, InjectedFault};
+use crate::explain::faults::{self, FaultWording, InjectedFault, StopCause};
 use crate::run::events::{Descriptions, EventFormatter, Submissions, named_message};
 use seedfast_boundary::IDLE_MARK;
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
-use seedfast_sim::{BTreeMap, Broken, Nanos, Plan, Scenario, WALL_EPOCH};
+use seedfast_sim::{BTreeMap, Broken, Nanos, Plan, Scenario, Schedule, WALL_EPOCH};
 use serde::Serialize;
 
 /// The results of one run from which a picture is made.
@@ -49,6 +49,8 @@ pub(crate) struct Picture {
     pub(crate) steps: BTreeMap<u32, ExplainedStep>,
     /// The faults of the whole run.
     pub(crate) faults: Vec<InjectedFault>,
+    /// Why nodes stopped, by record. The stops of real nodes have only their texts.
+    pub(crate) stops: BTreeMap<u32, StopCause>,
     pub(crate) images: Vec<CrashImage>,
     /// The record in which the run broke.
     pub(crate) broke: Option<u32>,
@@ -162,14 +164,28 @@ impl Picture {
         (record < self.records.len()).then_some(record)
     }
 
-    fn add_faults(&mut self, ran: &RunResults<'_>) {
-        let mut wording = FaultWording::new(ran.scenario, &ran.plan.schedule);
+    /// Returns the wording of faults, with the names of the messages here.
+    pub(crate) fn wording<'a>(&self, scenario: &'a dyn Scenario, schedule: &Schedule) -> FaultWording<'a> {
+        let mut wording = FaultWording::new(scenario, schedule);
         for (class, name) in columns::kinds(self) {
             if let Class::Kind(number) = class {
                 wording.message_names.push((number, name));
             }
         }
-        self.faults = faults::injected(&ran.plan.schedule, ran.trace, &wording);
+        wording
+    }
+
+    fn add_faults(&mut self, ran: &RunResults<'_>) {
+        let wording = self.wording(ran.scenario, &ran.plan.schedule);
+        let (faults, stops) = faults::injected_with_stops(&ran.plan.schedule, ran.trace, &wording);
+        self.faults = faults;
+        for (event, cause) in stops {
+            let Some(number) = self.record_of(event) else { continue };
+            let text = &mut self.records[number].text;
+            // What follows counts the outputs that the stop has cut off.
+            text.replace_range(..text.find(';').unwrap_or(text.len()), cause.predicate());
+            self.stops.insert(number as u32, cause);
+        }
         for fault in &self.faults {
             let Some(number) = self.record_of(fault.event) else { continue };
             let record = &mut self.records[number];
@@ -182,7 +198,7 @@ impl Picture {
     pub(super) fn spans(&self) -> Vec<serde_json::Value> {
         let begin = self.records.first().map_or(0, |record| record.at);
         let shown = self.faults.iter().filter(|fault| fault.has_effect && fault.end >= begin);
-        shown.map(|fault| spans::span(fault, self.end)).collect()
+        shown.map(|fault| spans::span(fault, self.record_of(fault.event), self.end)).collect()
     }
 }
 

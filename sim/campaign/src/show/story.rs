@@ -18,11 +18,11 @@ use super::picture::Picture;
 use super::record::{RecordDetail, ShownRecord};
 use super::{Drawing, anomaly, is_storm};
 use crate::base::text::{clipped, with_short_sets};
-use crate::explain::faults::{FaultCourse, InjectedFault};
+use crate::explain::faults::{FaultCourse, InjectedFault, StopCause};
 use crate::explain::seconds;
 use relevance::{LINE_WEIGHT, library_line_weights, prominence, relevance, select};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{BTreeSet, Nanos, names_node, reporting_client};
+use seedfast_sim::{BTreeMap, BTreeSet, Nanos, names_node, reporting_client};
 use std::ops::Range;
 
 /// Maximum number of characters of a row's text.
@@ -48,7 +48,7 @@ enum RowRole {
     Line,
     /// A fault that leaves its node running.
     Fault,
-    /// A crash or a wipe.
+    /// The stop of a node, or a wipe.
     Crash,
     /// Writes that a crash has lost, or a lost message that was never repeated.
     Loss,
@@ -105,6 +105,8 @@ impl Drawing {
         let mut rows = Vec::new();
         // The nodes that have not restarted since their disks were wiped.
         let mut wiped = BTreeSet::new();
+        // The builds to which nodes change at their next starts.
+        let mut builds = BTreeMap::<u8, &str>::new();
         for (number, record) in picture.records.iter().enumerate() {
             let plain = |text: String, weight| ProtocolRow { text, weight, ..ProtocolRow::default() };
             let with_role = |role, text: String, weight| ProtocolRow { role, ..plain(text, weight) };
@@ -131,11 +133,17 @@ impl Drawing {
                     ProtocolRow { slots: slots(rest()), ..row }
                 }
                 "probe" => plain(format!("reaches `{}`", rest()), 0.7),
-                "halt" => plain(format!("halts: {}", rest()), 3.0),
-                "start" if wiped.remove(&lane) => plain("restarts with an empty disk".to_owned(), 3.0),
+                "halt" => with_role(RowRole::Crash, format!("halts: {}", rest()), 3.0),
+                "start" if record.incarnation > 1 || wiped.contains(&lane) => {
+                    let build = builds.remove(&lane).unwrap_or_default();
+                    let disk = if wiped.remove(&lane) { " with an empty disk" } else { "" };
+                    plain(
+                        format!("restarts{build}{disk}"),
+                        if build.is_empty() && disk.is_empty() { 2.0 } else { 3.0 },
+                    )
+                }
                 // The world executes a wipe as a power loss.
                 "down" | "image" | "vanished" if wiped.contains(&lane) => continue,
-                "start" if record.incarnation > 1 => plain("restarts".to_owned(), 2.0),
                 "submit" | "vanished" | "completed" => {
                     let weight = match (record.code.as_str(), record.detail) {
                         ("submit", _) => 0.7,
@@ -153,18 +161,20 @@ impl Drawing {
                     let Some(losses) = picture.losses(number as u32) else { continue };
                     with_role(RowRole::Loss, losses, 3.0)
                 }
-                "down" => {
-                    let text = if record.detail == Some(RecordDetail::PowerLoss) {
-                        "LOSES POWER"
-                    } else {
-                        "IS KILLED"
-                    };
-                    with_role(RowRole::Crash, text.to_owned(), 3.0)
-                }
+                "down" => match picture.stops.get(&(number as u32)) {
+                    // The row of the halt has its reason.
+                    None | Some(StopCause::Halt) => continue,
+                    Some(cause) => with_role(RowRole::Crash, cause.predicate().to_uppercase(), 3.0),
+                },
                 "fault" => {
                     let event = picture.left_out + number as u64 + 1;
                     let fault = picture.faults.iter().find(|fault| fault.event == event && fault.has_effect);
                     let Some(fault) = fault else { continue };
+                    match fault.stopped_nodes()[..] {
+                        [(node, StopCause::Upgrade)] => _ = builds.insert(node, " as the new build"),
+                        [(node, StopCause::Rollback)] => _ = builds.insert(node, " as the old build"),
+                        _ => {}
+                    }
                     let as_planned = |role| ProtocolRow {
                         is_repeated: is_listed(fault),
                         ..with_role(role, fault.sentence.clone(), 2.0)

@@ -235,10 +235,12 @@ fn observations_are_described_by_the_scene() {
     for name in ["leader", "promise", "accept", "decide", "restart"] {
         assert!(names.contains(name), "{names:?}");
     }
-    // The observations of a scene that exports nothing are shown unchanged.
+    // A scene that exports nothing may still describe its observations.
     let Example { picture, .. } = example("toy", 3, usize::MAX);
     assert!(picture.steps.is_empty());
-    assert!(picture.records.iter().any(|record| record.code == "observe" && record.text.contains("kind 1")));
+    assert!(
+        picture.records.iter().any(|record| record.code == "observe" && record.text.contains("votes for "))
+    );
 }
 
 #[test]
@@ -303,7 +305,7 @@ fn a_power_loss_is_marked_and_a_window_omits_one_without_effect() {
         draw(scenario, 1, &plan, None, usize::MAX, super::PictureUse::Page).expect("it can be drawn");
     assert_eq!(drawing.faults().len(), 2);
     let down = drawing.picture.records.iter().position(|record| record.code == "down").expect("a crash");
-    assert_eq!(columns::encode(&drawing.picture, &json!({}))["powerLosses"], json!([down]));
+    assert_eq!(columns::encode(&drawing.picture, &json!({}))["stops"], json!([[down, "no power"]]));
     let lines = drawing.excerpt(None, (0, u64::MAX), 2, 0).lines;
     assert_eq!(lines.iter().filter(|line| line.is_inside && line.text.contains("n1 loses power")).count(), 1);
 }

@@ -234,6 +234,8 @@ impl Bundle {
             // No run has recorded what this case reads, which is about what the original has read.
             self.inputs = original.inputs.clone().or(self.inputs.take());
             self.inherit_from(original);
+        } else {
+            self.set_original_seed(seed);
         }
         let path = place(format!("{}-partly-shrunk.repro", self.stem(seed)))?;
         self.write(&path)?;

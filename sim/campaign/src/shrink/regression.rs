@@ -61,7 +61,9 @@ pub(crate) fn test(shrunk: &Shrunk) -> Result<String, UserError> {
     let mut bundle = Bundle { events: None, ..shrunk.bundle.clone() };
     if let Some(inputs) = &mut bundle.inputs {
         inputs.machine = None;
+        inputs.shrunk_from.take_if(|seed| *seed == bundle.seed);
     }
+    bundle.inputs.take_if(|inputs| *inputs == Default::default());
     if let Some(verdict) = &mut bundle.verdict {
         // Escaping the printed test instead would leave a bundle that cannot be parsed.
         verdict.what = verdict.what.as_deref().map(inert::text);

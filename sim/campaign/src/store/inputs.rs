@@ -17,7 +17,7 @@ pub(crate) type FileHashes = BTreeMap<String, String>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ScenarioInputs {
-    /// The seed that failed, if shrinking has replaced it.
+    /// The seed that failed, if this is its shrunk case. Shrinking may have replaced it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) shrunk_from: Option<u64>,
     /// The hash of the unshrunk plan with which the rate among related runs was measured.

@@ -74,6 +74,7 @@ mod caught_panics;
 mod excused_panics;
 pub(crate) mod inputs;
 pub(crate) mod machine;
+pub(crate) mod origin;
 pub(crate) mod other_failures;
 pub(crate) mod privacy;
 pub(crate) mod rate;

@@ -124,10 +124,9 @@ impl Bundle {
         self.inputs.as_ref().and_then(|inputs| inputs.shrunk_from).unwrap_or(self.seed)
     }
 
+    /// Marks it as the shrunk case of this seed.
     pub(crate) fn set_original_seed(&mut self, seed: u64) {
-        if seed != self.original_seed() {
-            self.inputs.get_or_insert_default().shrunk_from = Some(seed);
-        }
+        self.inputs.get_or_insert_default().shrunk_from = Some(seed);
     }
 
     /// Whether its rate of variations is that of these relatives. After an edit of the timers, a seed draws another plan.

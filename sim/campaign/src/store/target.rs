@@ -9,6 +9,7 @@ use crate::base::{parameters, seeds};
 use crate::run::execute;
 use crate::run::failure_kind::FailureKind;
 use crate::store::bundle::{Bundle, SavedVerdict};
+use crate::store::origin::RunOrigin;
 use crate::store::{scenario_files, scenarios};
 use seedfast_sim::{Plan, PlanKey, Scenario};
 use std::path::Path;
@@ -26,6 +27,10 @@ impl ReplayTarget {
     /// Returns the kind of failure that the bundle is about.
     pub(crate) fn kind(&self) -> Option<FailureKind> {
         self.bundle.as_ref().filter(|bundle| !bundle.is_edited())?.kind()
+    }
+
+    pub(crate) fn origin(&self) -> RunOrigin {
+        self.bundle.as_ref().map_or(RunOrigin::Seed(self.seed), |bundle| RunOrigin::of(bundle, self.scenario))
     }
 }
 

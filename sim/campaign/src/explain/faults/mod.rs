@@ -7,12 +7,14 @@ mod lasting;
 mod ranking;
 mod sentences;
 mod settings;
+mod stops;
 
 pub(crate) use lasting::{clock_corrections, wrong_clocks};
 pub(crate) use ranking::{FailureClue, is_same_kind, most_relevant};
 pub use sentences::FaultWording;
 pub(crate) use sentences::{of_disk, of_network};
 pub(crate) use settings::{is_fault_setting, of_setting};
+pub(crate) use stops::StopCause;
 
 use crate::base::duration::approximate;
 use crate::run::events;
@@ -23,10 +25,11 @@ use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
 use seedfast_sim::{
     AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, Fault, FaultCategory, FaultDescription, FaultEnding,
-    KernelNotice, KillCause, Nanos, ProgramFault, RequestFault, Scenario, Schedule, Timed, fired_strikes,
-    is_overdue_record, with_reasons,
+    KernelNotice, KillCause, Nanos, ProgramFault, RequestFault, Scenario, Schedule, Target, Timed,
+    fired_strikes, is_overdue_record, with_reasons,
 };
 use std::collections::HashMap;
+use stops::StopCauses;
 
 /// How a fault acts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +59,7 @@ pub(crate) struct InjectedFault {
     /// The node, unless it has no single one.
     pub(crate) target: Option<u8>,
     /// The time of its record.
-    recorded: Nanos,
+    pub(crate) recorded: Nanos,
     /// The index of the event at which a story shows it: its record, or the turn in which a kernel injected it.
     shown_at: u64,
     /// When it took effect, which may be after its record.
@@ -79,6 +82,16 @@ impl InjectedFault {
     pub(crate) fn is_wipe(&self) -> bool {
         matches!(self.what, Fault::LoseDevices { .. })
             || matches!(self.what.effect(), Some(StrikeEffect::Wipe { .. }))
+    }
+
+    /// Returns the faults that it consists of, each with the node that it strikes.
+    pub(crate) fn parts(&self) -> Vec<(u8, Fault)> {
+        let parts = self.what.effect().map_or_else(|| vec![self.what.clone()], StrikeEffect::parts);
+        let with_node = |part: Fault| match part.target() {
+            Some(Target::Node(node)) => (node, part),
+            _ => (self.target.unwrap_or_default(), part),
+        };
+        parts.into_iter().map(with_node).collect()
     }
 
     /// Describes its record, which has the time `recorded`.
@@ -255,7 +268,18 @@ fn by_number(schedule: &Schedule, trace: &[u8]) -> BTreeMap<u32, (usize, Fault)>
 
 /// Returns the faults of a run, in the order in which they took effect.
 pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording<'_>) -> Vec<InjectedFault> {
+    injected_with_stops(schedule, trace, wording).0
+}
+
+/// Also returns the cause of each stop of a node, after the index of its event.
+pub(crate) fn injected_with_stops(
+    schedule: &Schedule,
+    trace: &[u8],
+    wording: &FaultWording<'_>,
+) -> (Vec<InjectedFault>, Vec<(u64, StopCause)>) {
     let planned = by_number(schedule, trace);
+    let mut causes = StopCauses::default();
+    let mut stops = Vec::new();
     let mut all: Vec<InjectedFault> = Vec::new();
     let mut armed = BTreeMap::new();
     let mut down = Vec::new();
@@ -280,10 +304,22 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
             if let Some(node) = next.target {
                 deliveries.entry(node).or_default().inject(all.len(), &mut next);
             }
+            causes.inject(&next);
             all.push(next);
         }
         let Actor::Node(node) = event.who else { continue };
         deliveries.entry(node).or_default().follow(node, &event.what, at, &mut all);
+        if let Some(cause) = causes.follow(node, &event.what) {
+            stops.push((event.index, cause));
+            // A crash that still waits for its turn ends with the process, and has not caused this stop.
+            let is_other = |index: &usize| match cause {
+                StopCause::Kill | StopCause::PowerLoss => all[*index].is_wipe(),
+                _ => all[*index].stopped_nodes() != [(node, cause)],
+            };
+            if armed.get(&(node, AwaitedEvent::Down)).is_some_and(is_other) {
+                armed.remove(&(node, AwaitedEvent::Down));
+            }
+        }
         let mut notice = None;
         match event.what {
             EventKind::Turn { .. } => turn = event.index,
@@ -332,7 +368,7 @@ pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording
         }
     }
     all.shared_sort_by_key(|fault| (fault.at, fault.event));
-    all
+    (all, stops)
 }
 
 /// Returns the labels of the faults of programs, by the indices of their events. The author of a protocol needs the

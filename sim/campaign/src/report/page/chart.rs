@@ -182,8 +182,9 @@ pub(super) fn figure(drawing: &Drawing) -> String {
         }
     }
     format!(
-        "<figure><figcaption>{legend}</figcaption>\n\
+        "<figure><figcaption><b>{}.</b> {legend}</figcaption>\n\
          <svg role=\"img\" aria-label=\"Operations and faults over time\" viewBox=\"0 0 {} {height}\">\n{}</svg></figure>\n",
+        text(&drawing.title()),
         RIGHT + 30.0,
         chart.svg
     )

@@ -137,9 +137,14 @@ fn is_about(subject: &str, property: &str) -> bool {
 }
 
 fn kinds(conclusion: &Conclusion) -> String {
-    let rows = Vec::from_iter(super::kinds::rows(conclusion).iter().map(|row| {
+    let rows = Vec::from_iter(super::kinds::rows(conclusion).iter().zip(1..).map(|(row, number)| {
         let status = text(&format!("{}, {}", row.status, row.runs)) + &quoted(row.reason);
-        vec![subject(conclusion, &row.kind, row.scenario), status, text(&row.bundle)]
+        let mut kind = subject(conclusion, &row.kind, row.scenario);
+        // The new kinds come first, and only they have sections.
+        if number <= conclusion.findings.new_kinds().count() {
+            kind = format!("<a href=\"#failure-{number}\">{kind}</a>");
+        }
+        vec![kind, status, text(&row.bundle)]
     }));
     table(&["kind", "status", "bundle"], &rows)
 }
@@ -223,7 +228,7 @@ fn run(drawing: &Result<Drawing, UserError>) -> String {
             chart::figure(drawing),
             if drawing.outcome.broken.is_some() { " open" } else { "" },
             content(&drawing.page(None)),
-            title = text(&drawing.title),
+            title = text(&drawing.title()),
         ),
     }
 }

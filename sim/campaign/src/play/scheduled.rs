@@ -1,0 +1,140 @@
+//! The faults that a seed or a bundle brings into a game, at the times at which they strike in its run.
+//!
+//! The time of an entry is not enough: a crash may wait for a write, and a strike for an event or a role. A preemption
+//! and a crash point have a place in the code instead of a time.
+
+use super::outages::OutageKind;
+use super::run::PlayedRun;
+use crate::explain::faults::{self, FaultCourse, FaultWording, InjectedFault};
+use crate::run::events;
+use seedfast_sim::strike::{OperatorAction, StrikeEffect};
+use seedfast_sim::trace::{Actor, EventKind};
+use seedfast_sim::{
+    Fault, FaultCategory, FaultDescription, KernelNotice, KillCause, Nanos, OperatorVerb, ProgramFault,
+    Target,
+};
+use serde::Serialize;
+use std::time::Duration;
+
+/// An entry of a schedule that strikes in its run.
+#[derive(Serialize)]
+pub(super) struct StruckEntry {
+    #[serde(skip)]
+    pub(super) index: usize,
+    pub(super) at: Nanos,
+    /// When it ends, if it lasts and can be ended earlier. A fault without an end has that of the run.
+    pub(super) until: Option<Nanos>,
+    /// The time from which its duration counts.
+    #[serde(skip)]
+    pub(super) began: Nanos,
+    text: String,
+}
+
+/// Whether a player can cancel an entry. Heals and starts only repair, and a test is the scenario's workload.
+pub(super) fn is_cancellable(fault: &Fault) -> bool {
+    let is_kept = match fault.effect() {
+        Some(StrikeEffect::Action { action, .. }) => {
+            matches!(action, OperatorAction::Start | OperatorAction::Test(_))
+        }
+        Some(StrikeEffect::Operator(step)) => step.does == OperatorVerb::SwitchOn,
+        _ => {
+            matches!(fault, Fault::Restart { .. })
+                || matches!(
+                    fault.program(),
+                    Some(ProgramFault::OfferCrashPoints | ProgramFault::LastCrashPoint)
+                )
+        }
+    };
+    !is_kept && FaultDescription::of(fault).category != FaultCategory::Heal
+}
+
+/// Whether an entry disturbs a run. What an operator does belongs to the scenario.
+pub(super) fn is_disturbance(fault: &Fault) -> bool {
+    is_cancellable(fault)
+        && !matches!(fault, Fault::Control { .. })
+        && FaultDescription::of(fault).category != FaultCategory::Operator
+}
+
+/// Lets a fault last at most this long. One that has no duration stays as it is.
+pub(super) fn shorten(fault: &mut Fault, most: Nanos) {
+    let limit = |lasts: &mut Option<Nanos>| *lasts = Some(lasts.map_or(most, |lasts| lasts.min(most)));
+    match fault {
+        Fault::Partition { lasts, .. } | Fault::Impair { lasts, .. } => limit(lasts),
+        Fault::Strike(strike) => match &mut strike.effect {
+            StrikeEffect::Faults(parts) => parts.iter_mut().for_each(|part| shorten(part, most)),
+            StrikeEffect::Lie(rule) => limit(&mut rule.lasts),
+            effect => effect.durations_mut().into_iter().for_each(|lasts| *lasts = most.min(*lasts)),
+        },
+        plain => plain.lasts_mut().into_iter().for_each(|lasts| *lasts = most.min(*lasts)),
+    }
+}
+
+/// Returns the entries that strike before the game is over, in the order of time.
+pub(super) fn struck(run: &PlayedRun, wording: &FaultWording<'_>) -> Vec<StruckEntry> {
+    let schedule = &run.plan.schedule;
+    let injected = faults::injected(schedule, &run.trace, wording);
+    let placed = placed_times(run, &injected);
+    let of_injected = |mut fault: InjectedFault| {
+        let planned = &schedule.faults.get(fault.index)?.fault;
+        let is_down = |node| run.outages_at(fault.at).any(|outage| outage.kind == OutageKind::Down { node });
+        // Such a crash stops nothing, but its restart may end the earlier outage.
+        if !fault.has_effect && matches!(fault.what, Fault::Crash { .. }) && fault.target.is_some_and(is_down)
+        {
+            fault.has_effect = true;
+            fault.sentence += " (it is down already)";
+        }
+        let mut shortened = planned.clone();
+        shorten(&mut shortened, 0);
+        let lasts = fault.end > fault.at && fault.course != FaultCourse::Crash && shortened != *planned;
+        fault.has_effect.then(|| StruckEntry {
+            index: fault.index,
+            at: fault.at,
+            until: lasts.then_some(fault.end.min(run.end())),
+            began: fault.recorded,
+            text: fault.sentence,
+        })
+    };
+    let mut all: Vec<_> = injected.into_iter().filter_map(of_injected).collect();
+    for (index, at) in placed {
+        let text = wording.of_planned(&schedule.faults[index].fault);
+        let place = all.partition_point(|entry| entry.at <= at);
+        all.insert(place, StruckEntry { index, at, until: None, began: at, text });
+    }
+    all.retain(|entry| entry.at <= run.end());
+    all
+}
+
+/// Returns the times of the preemptions and crash points that the run reaches, after their indices in the schedule. They
+/// have no records of their own, so each gets the next event of its node that fits it.
+fn placed_times(run: &PlayedRun, injected: &[InjectedFault]) -> Vec<(usize, Nanos)> {
+    let mut kills = Vec::new();
+    for event in events::read(&run.trace) {
+        let at = event.at.as_nanos();
+        if let (Actor::Node(node), EventKind::Observe { bytes, .. }) = (event.who, event.what)
+            && let Some(KernelNotice::Killed(KillCause::SIGKILL | KillCause::PowerLoss)) =
+                KernelNotice::of_bytes(bytes)
+            && !injected.iter().any(|fault| (fault.target, fault.at) == (Some(node), at))
+        {
+            kills.push((node, at));
+        }
+    }
+    let mut preemptions: Vec<_> = run.preemptions.iter().collect();
+    let mut time_of = |fault: &Fault| {
+        let Some(Target::Node(node)) = fault.target() else { return None };
+        match fault.program()? {
+            ProgramFault::CrashAtPoint { .. } => {
+                kills.extract_if(.., |(killed, _)| *killed == node).next().map(|(_, at)| at)
+            }
+            ProgramFault::Preemption { switch, .. } => {
+                let hold = format!(" {:?}", Duration::from_nanos(switch.hold));
+                let place = preemptions
+                    .iter()
+                    .position(|action| action.node == Some(node) && action.text.ends_with(&hold))?;
+                Some(preemptions.remove(place).at)
+            }
+            _ => None,
+        }
+    };
+    let entries = run.plan.schedule.faults.iter().enumerate();
+    entries.filter_map(|(index, timed)| Some((index, time_of(&timed.fault)?))).collect()
+}
