@@ -16,7 +16,7 @@
 //! | *`[verdict]`* | the `invariant` that broke, `what` was seen, the time `at`, the `trace_hash` and the number of `events` |
 //! | *`[rate]`* | how many seeds `failed` in this way, of the `seeds` that the campaign ran; `fixed` needs it |
 //! | `[build]` | `program`, `commit`, `dirty`, `compiler`, `contracts`, and hashes of the `sources`, the `lock` file and a user's `executable` |
-//! | *`[inputs]`* | with executables: the hashes (`xxh128sum`) of their `code`; of a cluster file also its `directory`, the hashes of its `sources`, their `texts`, and the digests of its `images` |
+//! | *`[inputs]`* | with executables: the hashes (`xxh128sum`) of their `code`; of a cluster file also its `directory`, the hashes of its `sources`, their `texts`, and the digests of its `images`; of a shrunk case, the seed that it is `shrunk_from` |
 //! | *`[inputs.machine]`* | with programs: the `processor`, short hashes of the `contents` and `listings` that the run read, and the `entries` that it looked up, each with its type, its length and, for a `.py` file, its time |
 //! | *`[plan.parameters]`*, *`[plan.settings]`*, `[plan.schedule]`, *`[events]`* | see below |
 //!
