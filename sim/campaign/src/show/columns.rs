@@ -3,7 +3,7 @@
 
 use super::messages::Class;
 use super::picture::Picture;
-use super::record::WORLD;
+use super::record::{RecordDetail, WORLD};
 use seedfast_sim::BTreeMap;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -104,6 +104,10 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
         "ballot": deltas(steps.values().map(|step| step.ballot.map_or(-1, as_number))),
         "slot": deltas(steps.values().map(|step| step.slot.map_or(-1, as_number))),
     });
+    let stops = picture.records.iter().enumerate().filter_map(|(number, record)| match record.detail {
+        Some(RecordDetail::Stop(cause)) => Some((number, cause.state())),
+        _ => None,
+    });
     json!({
         "head": head,
         "nodes": picture.nodes,
@@ -118,7 +122,7 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
         "edges": edges,
         "steps": steps,
         "faults": picture.spans(),
-        "stops": picture.stops.iter().map(|(record, cause)| (record, cause.state())).collect::<Vec<_>>(),
+        "stops": stops.collect::<Vec<_>>(),
         "images": picture.images,
         "codes": codes.all,
         "texts": texts.all,

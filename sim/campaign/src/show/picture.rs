@@ -5,7 +5,7 @@ use super::messages::{Class, Messages, ShownMessage};
 use super::record::{self, RecordDetail, ShownRecord, WORLD};
 use super::steps::{self, ExplainedStep, RawObservation};
 use super::{columns, spans};
-use crate::explain::faults::{self, FaultWording, InjectedFault, StopCause};
+use crate::explain::faults::{self, FaultWording, InjectedFault};
 use crate::run::events::{Descriptions, EventFormatter, Submissions, named_message};
 use seedfast_boundary::IDLE_MARK;
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
@@ -49,8 +49,6 @@ pub(crate) struct Picture {
     pub(crate) steps: BTreeMap<u32, ExplainedStep>,
     /// The faults of the whole run.
     pub(crate) faults: Vec<InjectedFault>,
-    /// Why nodes stopped, by record. The stops of real nodes have only their texts.
-    pub(crate) stops: BTreeMap<u32, StopCause>,
     pub(crate) images: Vec<CrashImage>,
     /// The record in which the run broke.
     pub(crate) broke: Option<u32>,
@@ -181,10 +179,10 @@ impl Picture {
         self.faults = faults;
         for (event, cause) in stops {
             let Some(number) = self.record_of(event) else { continue };
-            let text = &mut self.records[number].text;
+            let ShownRecord { text, detail, .. } = &mut self.records[number];
             // What follows counts the outputs that the stop has cut off.
             text.replace_range(..text.find(';').unwrap_or(text.len()), cause.predicate());
-            self.stops.insert(number as u32, cause);
+            *detail = Some(RecordDetail::Stop(cause));
         }
         for fault in &self.faults {
             let Some(number) = self.record_of(fault.event) else { continue };

@@ -1,5 +1,6 @@
 //! The records of a trace as a picture needs them: with their lanes, steps and texts.
 
+use crate::explain::faults::StopCause;
 use seedfast_sim::trace::{Actor, Event, EventKind, TracedStep, TurnCause};
 
 /// The lane of records that belong to no node and no client.
@@ -30,8 +31,8 @@ pub(crate) struct ShownRecord {
 /// What distinguishes a record from others of its type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecordDetail {
-    /// A crash that is a power loss.
-    PowerLoss,
+    /// The stop of a simulated node. That of a real one has only its text.
+    Stop(StopCause),
     /// A submission that writes.
     Write,
     /// The completion of a read, with data.
@@ -45,7 +46,6 @@ pub(crate) enum RecordDetail {
 impl RecordDetail {
     pub(super) fn of(what: &EventKind<'_>) -> Option<Self> {
         match what {
-            EventKind::Down { power: true, .. } => Some(Self::PowerLoss),
             EventKind::Submit { steps, .. } => {
                 steps.iter().any(|step| matches!(step, TracedStep::Write { .. })).then_some(Self::Write)
             }

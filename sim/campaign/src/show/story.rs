@@ -161,11 +161,13 @@ impl Drawing {
                     let Some(losses) = picture.losses(number as u32) else { continue };
                     with_role(RowRole::Loss, losses, 3.0)
                 }
-                "down" => match picture.stops.get(&(number as u32)) {
-                    // The row of the halt has its reason.
-                    None | Some(StopCause::Halt) => continue,
-                    Some(cause) => with_role(RowRole::Crash, cause.predicate().to_uppercase(), 3.0),
-                },
+                // The row of a halt has its reason.
+                "down"
+                    if let Some(RecordDetail::Stop(cause)) = record.detail
+                        && cause != StopCause::Halt =>
+                {
+                    with_role(RowRole::Crash, cause.predicate().to_uppercase(), 3.0)
+                }
                 "fault" => {
                     let event = picture.left_out + number as u64 + 1;
                     let fault = picture.faults.iter().find(|fault| fault.event == event && fault.has_effect);
