@@ -3,8 +3,8 @@
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, Now, Outbox, PeerSet, Process};
 use seedfast_typed::{
-    BranchOracle, InterceptedMessage, Messaging, MetricSet, ServingProcess, TypeShapes, Typed, TypedProcess,
-    TypedService, intercept_messages, release_messages, set_branch_oracle, set_messaging,
+    BranchOracle, InterceptedMessage, Messaging, MetricSet, Nesting, ServingProcess, TypeShapes, Typed,
+    TypedProcess, TypedService, intercept_messages, release_messages, set_branch_oracle, set_messaging,
 };
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
@@ -238,6 +238,7 @@ pub(crate) struct ProtocolDefinition {
     pub(crate) allows_caught_panics: bool,
     pub(crate) allows_unready_members: bool,
     pub(crate) messaging: Messaging,
+    pub(crate) nesting: Nesting,
     #[cfg(feature = "sim")]
     pub(crate) intruders: Option<crate::simulation::IntruderPlan>,
 }

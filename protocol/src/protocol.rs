@@ -3,7 +3,7 @@
 use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
-use seedfast_typed::{Messaging, ServingProcess, TypedProcess, TypedService, protocol_node};
+use seedfast_typed::{Messaging, Nesting, ServingProcess, TypedProcess, TypedService, protocol_node};
 use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -105,6 +105,7 @@ impl<S: TypedService> Protocol<S> {
             allows_caught_panics: false,
             allows_unready_members: false,
             messaging: Messaging::default(),
+            nesting: Nesting::Ordinary,
             #[cfg(feature = "sim")]
             intruders: None,
         };
@@ -221,6 +222,16 @@ impl<S: TypedService> Protocol<S> {
     /// Acknowledgements count as messages in the costs, and the limit of a message is 41 bytes lower.
     pub fn ordered_links(mut self) -> Self {
         self.definition.messaging.is_ordered = true;
+        self
+    }
+
+    /// Declares that messages, records or checkpoints may have more than 2,048 levels of nesting, as a boxed list of more
+    /// than 1,000 links does. Messages may then have 32,768 levels, and stored values any number.
+    ///
+    /// Each node and each job then reserves 256 MiB of address space for its stack, instead of 8 MiB. Real nodes
+    /// need it too, so state it outside of any `cfg`.
+    pub fn deep_values(mut self) -> Self {
+        self.definition.nesting = Nesting::Deep;
         self
     }
 

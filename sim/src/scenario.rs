@@ -91,6 +91,12 @@ pub trait Scenario: Sync {
     /// One sentence that describes what is wrong with the plan, because a saved plan can hold anything.
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String>;
 
+    /// Whether it states `deep_values`. That also holds for a plan which was drawn without the statement.
+    #[doc(hidden)]
+    fn has_deep_values(&self) -> bool {
+        false
+    }
+
     /// Returns the names of the situations that a plan has beside its faults.
     #[doc(hidden)]
     fn situations(&self, _plan: &Plan) -> Vec<&'static str> {
@@ -184,6 +190,10 @@ impl Scenario for Box<dyn Scenario> {
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
         (**self).scene(plan, seed)
+    }
+
+    fn has_deep_values(&self) -> bool {
+        (**self).has_deep_values()
     }
 
     fn situations(&self, plan: &Plan) -> Vec<&'static str> {

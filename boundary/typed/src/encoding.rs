@@ -1,6 +1,7 @@
 //! The format of messages, requests and responses: postcard, followed by its XXH3-64.
 
-use crate::nesting::bounded;
+use crate::nesting::{DecodingRefusal, bounded};
+use crate::stack::Nesting;
 use postcard::ser_flavors::Flavor;
 use postcard::{DeserializerError, UnexpectedEnd};
 use seedfast_boundary::checksum::xxh3_64;
@@ -9,13 +10,11 @@ use seedfast_boundary::{Buffer, BufferMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::type_name_of_val;
-use std::cell::Cell;
 use std::convert::Infallible;
+use std::fmt;
 
 /// Maximum number of levels of a request, as in serde_json.
 pub(crate) const REQUEST_LEVELS: usize = 128;
-/// Maximum number of levels of a message, which may wrap a request. A link of a boxed list takes two.
-pub(crate) const MESSAGE_LEVELS: usize = 32_768;
 /// A value may have this many fields and elements, and more for each of its bytes. Only units take no byte.
 const FREE_ELEMENTS: usize = 1 << 20;
 const ELEMENTS_PER_BYTE: usize = 16;
@@ -88,15 +87,60 @@ fn unsupported(name: &str) -> ! {
 /// # Errors
 /// If the bytes were damaged, or are not exactly one value of this type.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
-    // Stored records have no limits, because whatever was written has to open.
     decode_within(intact(bytes).ok_or(Malformed)?, usize::MAX, usize::MAX).map_err(|_| Malformed)
+}
+
+/// Why a stored value was not decoded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoredFailure {
+    /// The bytes are no value of the type.
+    Malformed,
+    /// The value needs [`Nesting::Deep`].
+    TooDeep,
+    /// There is no memory for the stack that its decoding needs.
+    OutOfMemory,
+}
+
+impl fmt::Display for StoredFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let failure = match self {
+            StoredFailure::Malformed => {
+                return f.write_str(
+                    "the log contains a record of an unknown type: run the program that wrote it",
+                );
+            }
+            StoredFailure::TooDeep => DecodeFailure::TooDeep,
+            StoredFailure::OutOfMemory => DecodeFailure::OutOfMemory,
+        };
+        write!(f, "the log is intact, but has refused a value, because {}", failure.explain())
+    }
+}
+
+impl std::error::Error for StoredFailure {}
+
+/// Decodes a record or a checkpoint.
+///
+/// # Errors
+/// As [`decode`], or if the stack of this thread might not suffice to drop the value, or to encode it again.
+pub fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, StoredFailure> {
+    let levels = match Nesting::current() {
+        Nesting::Ordinary => Nesting::Ordinary.message_levels(),
+        // Whatever a release has written has to open.
+        Nesting::Deep => usize::MAX,
+    };
+    let body = intact(bytes).ok_or(StoredFailure::Malformed)?;
+    decode_within(body, levels, usize::MAX).map_err(|failure| match failure {
+        DecodeFailure::TooDeep => StoredFailure::TooDeep,
+        DecodeFailure::OutOfMemory => StoredFailure::OutOfMemory,
+        _ => StoredFailure::Malformed,
+    })
 }
 
 /// Decodes a value within the limits of a message from the start of bytes without a checksum. Returns the rest too.
 pub fn decode_start<T: DeserializeOwned>(body: &[u8]) -> Option<(T, &[u8])> {
     let mut deserializer = postcard::Deserializer::from_bytes(body);
-    let elements = Cell::new(FREE_ELEMENTS + ELEMENTS_PER_BYTE * body.len());
-    let value = bounded(&mut deserializer, MESSAGE_LEVELS, &elements).ok()?;
+    let elements = FREE_ELEMENTS + ELEMENTS_PER_BYTE * body.len();
+    let value = bounded(&mut deserializer, Nesting::current().message_levels(), elements).ok()?;
     Some((value, deserializer.finalize().ok()?))
 }
 
@@ -118,7 +162,9 @@ pub(crate) type PostcardError = DeserializerError<UnexpectedEnd, Infallible>;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum DecodeFailure {
     Damaged,
+    TooDeep,
     TooComplex,
+    OutOfMemory,
     LeftOver,
     Postcard(PostcardError),
 }
@@ -128,10 +174,19 @@ impl DecodeFailure {
     pub(crate) fn explain(&self) -> String {
         let (what, attributes) = match self {
             DecodeFailure::Damaged => return "its checksum is wrong".to_owned(),
+            DecodeFailure::TooDeep => {
+                let levels = Nesting::Ordinary.message_levels();
+                return format!("it has over {levels} levels of nesting: add the statement `deep_values()`");
+            }
             DecodeFailure::TooComplex => {
+                let levels = Nesting::current().message_levels();
                 return format!(
-                    "it has over {MESSAGE_LEVELS} levels, or millions of empty elements: send a flat list"
+                    "it has over {levels} levels, or millions of empty elements: send a flat list"
                 );
+            }
+            DecodeFailure::OutOfMemory => {
+                return "there is no memory for a stack of its depth: raise the limits of the process"
+                    .to_owned();
             }
             DecodeFailure::LeftOver => {
                 ("bytes are left over", "`skip_deserializing` or `skip_serializing_if`")
@@ -152,6 +207,16 @@ impl DecodeFailure {
     }
 }
 
+/// Decodes a message of a peer.
+pub(crate) fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeFailure> {
+    let nesting = Nesting::current();
+    decode_bounded(bytes, nesting.message_levels()).map_err(|failure| match failure {
+        // No statement raises this limit.
+        DecodeFailure::TooDeep if nesting == Nesting::Deep => DecodeFailure::TooComplex,
+        failure => failure,
+    })
+}
+
 /// Decodes bytes from another process, with at most `levels` levels of nesting.
 pub(crate) fn decode_bounded<T: DeserializeOwned>(bytes: &[u8], levels: usize) -> Result<T, DecodeFailure> {
     decode_body(intact(bytes).ok_or(DecodeFailure::Damaged)?, levels)
@@ -166,13 +231,14 @@ fn decode_within<T: DeserializeOwned>(
     levels: usize,
     elements: usize,
 ) -> Result<T, DecodeFailure> {
-    let elements = Cell::new(elements);
     let mut deserializer = postcard::Deserializer::from_bytes(body);
-    match bounded(&mut deserializer, levels, &elements) {
+    match bounded(&mut deserializer, levels, elements) {
         Ok(value) if deserializer.finalize().is_ok_and(<[u8]>::is_empty) => Ok(value),
         Ok(_) => Err(DecodeFailure::LeftOver),
-        Err(_) if elements.get() == 0 => Err(DecodeFailure::TooComplex),
-        Err(error) => Err(DecodeFailure::Postcard(error)),
+        Err((_, Some(DecodingRefusal::Levels))) => Err(DecodeFailure::TooDeep),
+        Err((_, Some(DecodingRefusal::Elements))) => Err(DecodeFailure::TooComplex),
+        Err((_, Some(DecodingRefusal::Memory))) => Err(DecodeFailure::OutOfMemory),
+        Err((error, None)) => Err(DecodeFailure::Postcard(error)),
     }
 }
 

@@ -14,11 +14,13 @@
 mod description;
 mod encoding;
 mod kinds;
+mod levels;
 mod limits;
 mod links;
 mod metrics;
 mod nesting;
 pub mod node_id;
+mod overflow;
 mod prepared;
 mod process;
 mod requests;
@@ -30,12 +32,16 @@ mod timers;
 mod wal;
 
 pub use description::describe_value;
-pub use encoding::{append_encoded, decode, decode_start, encode, encoded_len, sequence_of};
+pub use encoding::{
+    StoredFailure, append_encoded, decode, decode_start, decode_stored, encode, encoded_len, sequence_of,
+};
 pub use kinds::{first_variant, nested_variants};
+pub use levels::is_too_deep;
 pub use limits::{MAX_REQUEST, MAX_RESPONSE, SizeLimits};
 pub use links::frame::{is_same_message, message_in};
 pub use links::{LINK_TIMEOUT, LINK_TIMER};
 pub use metrics::{GaugeValue, MetricSample, MetricSet, remove_invalid_metrics};
+pub use overflow::{OVERFLOW_ADVICE, overflow_report, report_overflow, with_overflow_report};
 pub use prepared::PreparedOutput;
 pub use process::branches::{BranchOracle, set_branch_oracle};
 pub use process::intercepted::{InterceptedMessage, intercept_messages, release_messages};
@@ -43,7 +49,7 @@ pub use process::{Context, Messaging, Typed, TypedProcess, protocol_node, set_me
 pub use requests::{PendingRequests, ReplyTo};
 pub use service::{Disposition, MALFORMED_REQUEST, ServingProcess, TypedService, is_administrative};
 pub use shape::TypeShapes;
-pub use stack::{STACK_BYTES, with_large_stack};
+pub use stack::Nesting;
 pub use steps::{STEP, decode_step, split_step, step_type_name, step_variants, variant_of_step};
 pub use timers::ValueTimers;
 pub use wal::{TypedWal, TypedWalEvent};

@@ -9,39 +9,58 @@ use serde::de::{
 use std::cell::Cell;
 use std::fmt;
 
-/// Decodes a value of at most `levels` levels. Each element takes one from `elements`, which is 0 after a refusal.
+/// Why the decoding of a value was given up.
+#[derive(Clone, Copy)]
+pub(crate) enum DecodingRefusal {
+    Levels,
+    Elements,
+    Memory,
+}
+
+/// Decodes a value of at most this many levels and elements. An error comes with the refusal that has caused it, if any.
 pub(crate) fn bounded<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
     levels: usize,
-    elements: &Cell<usize>,
-) -> Result<T, D::Error> {
-    T::deserialize(AtDepth(deserializer, DecodingBudget { levels, elements, stack: &GrowingStack::new() }))
+    elements: usize,
+) -> Result<T, (D::Error, Option<DecodingRefusal>)> {
+    let shared = SharedBudget { elements: elements.into(), refusal: None.into(), stack: GrowingStack::new() };
+    let value = T::deserialize(AtDepth(deserializer, DecodingBudget { levels, shared: &shared }));
+    value.map_err(|error| (error, shared.refusal.get()))
+}
+
+/// What all parts of a value take together.
+struct SharedBudget {
+    elements: Cell<usize>,
+    refusal: Cell<Option<DecodingRefusal>>,
+    stack: GrowingStack,
 }
 
 /// What the rest of a value may take.
 #[derive(Clone, Copy)]
 struct DecodingBudget<'a> {
     levels: usize,
-    elements: &'a Cell<usize>,
-    stack: &'a GrowingStack,
+    shared: &'a SharedBudget,
 }
 
 impl DecodingBudget<'_> {
     #[inline]
     fn descend<E: Error>(self) -> Result<Self, E> {
-        let levels = self.levels.checked_sub(1).ok_or_else(|| self.refuse())?;
+        let levels = self.levels.checked_sub(1).ok_or_else(|| self.refuse(DecodingRefusal::Levels))?;
         Ok(DecodingBudget { levels, ..self })
     }
 
     #[inline]
     fn take_element<E: Error>(self) -> Result<Self, E> {
-        self.elements.set(self.elements.get().checked_sub(1).ok_or_else(|| self.refuse())?);
+        let elements = &self.shared.elements;
+        elements.set(elements.get().checked_sub(1).ok_or_else(|| self.refuse(DecodingRefusal::Elements))?);
         Ok(self)
     }
 
     #[cold]
-    fn refuse<E: Error>(self) -> E {
-        self.elements.set(0);
+    fn refuse<E: Error>(self, refusal: DecodingRefusal) -> E {
+        // A type may ignore the error, and continue with its next element.
+        self.shared.elements.set(0);
+        self.shared.refusal.update(|first| first.or(Some(refusal)));
         E::custom("the value is too complex")
     }
 }
@@ -55,9 +74,10 @@ macro_rules! descend {
         #[inline]
         fn $method<V: Visitor<'de>>(self, $($name: $type,)* visitor: V) -> Result<V::Value, Self::Error> {
             // Only this rare path has a closure, which would keep the usual one from being inlined.
-            let stack = self.1.stack;
-            if stack.is_used_up() {
-                return stack.continue_on_next(move || self.$method($($name,)* visitor));
+            let budget = self.1;
+            if budget.shared.stack.is_used_up() {
+                let result = budget.shared.stack.continue_on_next(move || self.$method($($name,)* visitor));
+                return result.unwrap_or_else(|| Err(budget.refuse(DecodingRefusal::Memory)));
             }
             self.0.$method($($name,)* AtDepth(visitor, self.1.descend()?))
         }
@@ -193,8 +213,8 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for AtDepth<'_, A> {
 
 #[cfg(test)]
 mod tests {
-    use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, REQUEST_LEVELS, decode_body};
-    use crate::stack::with_large_stack;
+    use crate::encoding::{DecodeFailure, REQUEST_LEVELS, decode_body};
+    use crate::stack::Nesting;
     use std::collections::BTreeMap;
 
     #[derive(Debug, serde::Deserialize)]
@@ -209,10 +229,10 @@ mod tests {
     #[test]
     fn every_kind_of_recursion_is_bounded() {
         for level in [&[1, 1][..], &[2, 7, 1], &[3, 1, 0]] {
-            for limit in [REQUEST_LEVELS, MESSAGE_LEVELS] {
+            for limit in [REQUEST_LEVELS, Nesting::Deep.message_levels()] {
                 let decode = |depth| decode_body::<Tree>(&[level.repeat(depth), vec![0]].concat(), limit);
-                assert!(with_large_stack(|| decode(limit / 4).is_ok()), "{level:?}");
-                assert_eq!(decode(500_000).err(), Some(DecodeFailure::TooComplex));
+                assert!(Nesting::Deep.enter(|| decode(limit / 4).is_ok()), "{level:?}");
+                assert_eq!(decode(500_000).err(), Some(DecodeFailure::TooDeep));
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Messages, responses and steps that are encoded in one turn and sent in a later one, for which an outbox is enough.
 
 use crate::steps::{STEP, encode_step};
-use crate::{Context, ReplyTo, TypedProcess, encode};
+use crate::{Context, ReplyTo, TypedProcess};
 use seedfast_boundary::{Buffer, ConnectionId, GroupId, Kind, NodeId, Outbox, Output, PeerSet};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -20,12 +20,16 @@ enum PreparedDestination {
     Node(NodeId, Kind, GroupId),
     Client(ConnectionId),
     Specification,
+    /// The message was too deep.
+    Nowhere,
 }
 
 impl PreparedOutput {
     /// Prepares what [`Context::send`] would send.
     pub fn message<P: TypedProcess>(to: NodeId, message: &P::Message, cx: &mut Context<'_, P>) -> Self {
-        let bytes = encode(message, cx.out.buffer());
+        let Some(bytes) = cx.encode_message(PeerSet::one(to), message) else {
+            return PreparedOutput { destination: PreparedDestination::Nowhere, bytes: Buffer::new() };
+        };
         let (kind, group) = cx.deferred_route(message, &bytes);
         let group = if to == cx.node { TO_ITSELF } else { group };
         PreparedOutput { destination: PreparedDestination::Node(to, kind, group), bytes }
@@ -66,6 +70,7 @@ impl PreparedOutput {
             PreparedDestination::Node(to, kind, group) => out.send(PeerSet::one(to), kind, group, self.bytes),
             PreparedDestination::Client(connection) => out.respond(connection, self.bytes),
             PreparedDestination::Specification => out.push(Output::Observe { kind: STEP, bytes: self.bytes }),
+            PreparedDestination::Nowhere => {}
         }
     }
 }

@@ -3,10 +3,11 @@
 pub(crate) mod branches;
 pub(crate) mod intercepted;
 mod ordered;
+mod refused;
 
 use crate::description::{describe_value, describe_with_variant};
 use crate::encode;
-use crate::encoding::{DecodeFailure, MESSAGE_LEVELS, decode_bounded};
+use crate::encoding::{DecodeFailure, decode_message};
 use crate::kinds::first_variant;
 use crate::limits::{QueueAccount, SizeLimits};
 use crate::links::frame::LinkFrame;
@@ -39,6 +40,7 @@ const MAX_KIND: u8 = 254;
 struct HostChoices<'a> {
     has_inner_kinds: bool,
     has_ordered_links: bool,
+    deferred_group: GroupId,
     branches: Option<&'a BranchOracle>,
 }
 
@@ -197,7 +199,8 @@ pub struct Context<'a, P> {
     queues: &'a mut QueueAccount,
     pub(crate) timer_ids: &'a mut LeasedTimerIds,
     host: HostChoices<'a>,
-    deferred_group: GroupId,
+    /// The receivers of the messages that were too deep to be sent.
+    gaps: &'a mut PeerSet,
     protocol: PhantomData<P>,
 }
 
@@ -214,12 +217,11 @@ impl<P> fmt::Debug for Context<'_, P> {
 impl<P: TypedProcess> Context<'_, P> {
     /// Sends a message. A node of a `Protocol` may be its own receiver; under [`Typed::new`] such a message is discarded.
     pub fn send(&mut self, to: NodeId, message: &P::Message) {
-        match self.loopback {
-            Some(queue) if to == self.node => {
-                queue.push(encode(message, self.out.buffer()).to_vec());
-                self.set_timer(LOOPBACK, Duration::ZERO);
-            }
-            _ => self.multicast(PeerSet::one(to), message),
+        if to != self.node || self.loopback.is_none() {
+            self.multicast(PeerSet::one(to), message);
+        } else if let Some(frame) = self.encode_message(PeerSet::EMPTY, message) {
+            self.loopback.get_or_insert_default().push(frame.to_vec());
+            self.set_timer(LOOPBACK, Duration::ZERO);
         }
     }
 
@@ -230,14 +232,14 @@ impl<P: TypedProcess> Context<'_, P> {
 
     /// Sends a message to the other nodes among `to`. It is encoded once.
     pub fn multicast(&mut self, to: PeerSet, message: &P::Message) {
-        let frame = encode(message, self.out.buffer());
+        let Some(frame) = self.encode_message(to, message) else { return };
         self.out.send(to.without(self.node), self.kind_of(message, &frame), GroupId(0), frame);
     }
 
     /// Returns the kind and the group with which a later turn sends a message to a peer. An ordered link discards the
     /// message if its connection breaks before that.
     pub(crate) fn deferred_route(&self, message: &P::Message, encoded: &[u8]) -> (Kind, GroupId) {
-        (self.kind_of(message, encoded), self.deferred_group)
+        (self.kind_of(message, encoded), self.host.deferred_group)
     }
 
     fn kind_of(&self, message: &P::Message, encoded: &[u8]) -> Kind {
@@ -369,6 +371,7 @@ impl<P: TypedProcess> Typed<P> {
     ) {
         let Typed { protocol, node, nodes, random, loopback, queues, links, timer_ids, messaging, .. } = self;
         let first = out.outputs().len();
+        let mut gaps = PeerSet::EMPTY;
         queues.counted = first;
         if let Some(links) = links {
             links.report_backlogs(queues);
@@ -389,8 +392,9 @@ impl<P: TypedProcess> Typed<P> {
                     has_inner_kinds: messaging.has_inner_kinds,
                     has_ordered_links: messaging.is_ordered,
                     branches: self.branches.as_ref(),
+                    deferred_group: links.as_ref().map_or(GroupId(0), |links| links.deferred_group()),
                 },
-                deferred_group: links.as_ref().map_or(GroupId(0), |links| links.deferred_group()),
+                gaps: &mut gaps,
                 protocol: PhantomData,
             },
         );
@@ -398,7 +402,7 @@ impl<P: TypedProcess> Typed<P> {
             intercepted::take_messages(out, first, messages);
         }
         match links {
-            Some(links) => links.wrap_messages(first, now.monotonic, out),
+            Some(links) => links.wrap_messages(first, gaps, now.monotonic, out),
             None => queues.count(out.outputs()),
         }
         let own = take_own_messages(out, first);
@@ -411,7 +415,7 @@ impl<P: TypedProcess> Typed<P> {
     }
 
     fn decode(frame: &[u8]) -> Result<P::Message, DecodeFailure> {
-        decode_bounded(frame, MESSAGE_LEVELS)
+        decode_message(frame)
     }
 
     fn dispatch(protocol: &mut P, input: Input, cx: &mut Context<'_, P>) {
@@ -421,7 +425,7 @@ impl<P: TypedProcess> Typed<P> {
                 Ok(message) => protocol.receive(from, message, cx),
                 Err(_) if group != GroupId(0) => protocol.receive_embedded(input, cx),
                 Err(DecodeFailure::Damaged) => {}
-                Err(failure) => Self::report(from, &failure, cx.out),
+                Err(failure) => refused::report::<P>(from, &failure, cx.out),
             },
             Input::Timer { id: LOOPBACK } if let Some(frames) = cx.loopback.as_mut().map(std::mem::take) => {
                 let messages: Vec<_> = frames.iter().map(|frame| Self::decode(frame)).collect();
@@ -445,28 +449,9 @@ impl<P: TypedProcess> Typed<P> {
         }
     }
 
-    fn deliver(
-        protocol: &mut P,
-        from: NodeId,
-        decoded: Result<P::Message, DecodeFailure>,
-        cx: &mut Context<'_, P>,
-    ) {
-        match decoded {
-            Ok(message) => protocol.receive(from, message, cx),
-            Err(failure) => Self::report(from, &failure, cx.out),
-        }
-    }
-
     fn text(message: &P::Message, names_variant: bool) -> String {
         let describe = if names_variant { describe_with_variant } else { describe_value };
         P::describe_message(message).unwrap_or_else(|| describe(message))
-    }
-
-    #[cold]
-    fn report(from: NodeId, failure: &DecodeFailure, out: &mut Outbox) {
-        let why =
-            format!("does not decode as `{}`: {}", std::any::type_name::<P::Message>(), failure.explain());
-        note(out, HostNote::Undecodable { from, why });
     }
 }
 

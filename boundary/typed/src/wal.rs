@@ -1,7 +1,7 @@
 //! A write-ahead log of values, which returns each record once it is durable.
 
 use crate::shape::TypeShapes;
-use crate::{decode, encode};
+use crate::{StoredFailure, decode_stored, encode, is_too_deep};
 use seedfast_boundary::wal::{Wal, WalEvent};
 use seedfast_boundary::{Buffer, BufferMut, DeviceId, HostNote, Input, Outbox, Start, note};
 use serde::Serialize;
@@ -43,11 +43,13 @@ pub struct TypedWal<R> {
     pending: VecDeque<(u64, R)>,
     /// The last record, whose memory the next one reuses.
     encoded: Buffer,
+    /// Whether a record was too deep, so that the next input halts the process.
+    has_refused: bool,
 }
 
 impl<R> Default for TypedWal<R> {
     fn default() -> Self {
-        TypedWal { wal: None, pending: VecDeque::new(), encoded: Buffer::new() }
+        TypedWal { wal: None, pending: VecDeque::new(), encoded: Buffer::new(), has_refused: false }
     }
 }
 
@@ -76,7 +78,8 @@ impl<R: Serialize + DeserializeOwned> TypedWal<R> {
 
     /// Adds a record to the next write and returns its number, unless the log has stopped.
     fn add(&mut self, record: &R) -> Option<u64> {
-        let wal = self.wal.as_mut()?;
+        self.has_refused |= is_too_deep(record);
+        let wal = self.wal.as_mut().filter(|_| !self.has_refused)?;
         let buffer = BufferMut::try_from(std::mem::take(&mut self.encoded)).unwrap_or_default();
         self.encoded = encode(record, buffer);
         Some(wal.append(&self.encoded))
@@ -84,7 +87,7 @@ impl<R: Serialize + DeserializeOwned> TypedWal<R> {
 
     /// Whether every record of [`append`](Self::append) has been returned.
     pub fn is_idle(&self) -> bool {
-        self.pending.is_empty()
+        self.pending.is_empty() && !self.has_refused
     }
 
     /// Processes completions and ends of bursts, all of which it must receive, and ignores other inputs.
@@ -102,6 +105,9 @@ impl<R: Serialize + DeserializeOwned> TypedWal<R> {
         out: &mut Outbox,
     ) -> Result<Option<TypedWalEvent<R>>, Box<dyn Error>> {
         let Some(wal) = &mut self.wal else { return Ok(None) };
+        if self.has_refused {
+            return Err(StoredFailure::TooDeep.into());
+        }
         if matches!(input, Input::EndOfBurst) && !self.pending.is_empty() {
             wal.flush(out)?;
             note(out, HostNote::WalFlushed);
@@ -110,9 +116,7 @@ impl<R: Serialize + DeserializeOwned> TypedWal<R> {
         match wal.completed(*op, result, out)? {
             None => Ok(None),
             Some(WalEvent::Recovered(records)) => {
-                let records: Result<_, _> = records.iter().map(|bytes| decode(bytes)).collect();
-                let unknown = "the log contains a record of an unknown type: run the program that wrote it";
-                let records = records.or(Err(unknown))?;
+                let records = records.iter().map(|bytes| decode_stored(bytes)).collect::<Result<_, _>>()?;
                 note(out, HostNote::LogRecovered);
                 Ok(Some(TypedWalEvent { records, is_recovery: true }))
             }

@@ -2,6 +2,7 @@
 
 use super::format::GROUP;
 use seedfast_runtime::journal::Refusal;
+use seedfast_typed::StoredFailure;
 use std::fmt;
 
 /// Why a [`TypedLog`](super::TypedLog) refused a record or a checkpoint.
@@ -26,6 +27,9 @@ pub enum LogError {
         /// The maximum length in bytes.
         limit: u64,
     },
+    /// The value has more than 2,048 levels of nesting, and the protocol does not state
+    /// [`deep_values`](crate::Protocol::deep_values). The log halts the process at its next input.
+    TooDeep,
     /// The log has not been opened.
     NotOpen,
     /// The log has not returned the last event of its recovery yet.
@@ -42,6 +46,7 @@ impl fmt::Display for LogError {
                 f,
                 "the value takes {bytes} bytes and the log's limit is {limit}: store less, or use a larger device (`grow --size` moves a stopped node to one)"
             ),
+            LogError::TooDeep => write!(f, "{}", StoredFailure::TooDeep),
             LogError::NotOpen => f.write_str("the log is not open: call `TypedLog::open` in `start`"),
             LogError::Recovering => f.write_str(
                 "the log is being recovered: wait for the events of `TypedLog::input` until `is_ready`",
@@ -64,6 +69,14 @@ pub(super) fn damaged(what: &str) -> String {
 
 pub(super) fn other_program(what: &str) -> String {
     format!("the log's device contains {what}: run the program that wrote it")
+}
+
+/// Explains why a value was not decoded. `what` describes it if it is malformed.
+pub(super) fn unreadable(failure: StoredFailure, what: &str) -> String {
+    match failure {
+        StoredFailure::Malformed => other_program(what),
+        StoredFailure::TooDeep | StoredFailure::OutOfMemory => failure.to_string(),
+    }
 }
 
 /// Explains a refusal of the journal, whose own messages are for operators of Paxos replicas.

@@ -2,7 +2,7 @@
 
 use super::LogEvent;
 use super::backlog::LogBacklog;
-use super::error::{DEVICE_FAILED, damaged, other_program, refused};
+use super::error::{DEVICE_FAILED, damaged, other_program, refused, unreadable};
 use super::format::{CheckpointForm, GROUP, LENGTH_PREFIX, checkpoint_interval, step_length};
 use super::writer::LogWriter;
 use seedfast_boundary::checksum::xxh3_64_with_seed;
@@ -11,7 +11,7 @@ use seedfast_boundary::{Completion, DeviceId, Geometry, OperationId, Outbox, Sta
 use seedfast_runtime::journal::{
     ExpectedOwner, Metadata, Record, Recovery, RecoveryOptions, RecoveryStatus, SnapshotFound,
 };
-use seedfast_typed::decode;
+use seedfast_typed::{StoredFailure, decode_stored};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
@@ -144,7 +144,7 @@ impl LogRecovery {
         &mut self,
     ) -> Result<LogEvent<R, S>, String> {
         let mut event = LogEvent { checkpoint: None, records: Vec::new(), is_recovery: true };
-        let other_type = || other_program("a checkpoint of another type");
+        let unread = |failure| unreadable(failure, "a checkpoint of another type");
         let budget = match (self.in_parts, self.has_ended) {
             (false, false) => 0,
             (true, true) => step_length(self.interval, self.returned),
@@ -153,20 +153,20 @@ impl LogRecovery {
         };
         let (bytes, mut taken) = (&self.stored.checkpoint, 0);
         if self.stored.form == Some(CheckpointForm::Whole) && self.has_ended {
-            event.checkpoint = Some(decode(bytes).map_err(|_| other_type())?);
+            event.checkpoint = Some(decode_stored(bytes).map_err(unread)?);
             taken = bytes.len();
         }
         while self.stored.form == Some(CheckpointForm::Parts) && taken < budget.min(bytes.len()) {
-            let decoded = Reader::new(&bytes[taken..]).block().and_then(|value| {
+            let decoded = next_value(&mut Reader::new(&bytes[taken..])).and_then(|value| {
                 match self.returned + taken {
-                    0 => event.checkpoint = Some(decode(value)?),
-                    _ => event.records.push(decode(value)?),
+                    0 => event.checkpoint = Some(decode_stored(value)?),
+                    _ => event.records.push(decode_stored(value)?),
                 }
                 Ok(LENGTH_PREFIX + value.len())
             });
             match decoded {
                 Ok(length) => taken += length,
-                Err(_) if self.has_ended => return Err(other_type()),
+                Err(failure) if self.has_ended => return Err(unread(failure)),
                 // The value is incomplete, or the journal is about to report damage.
                 Err(_) => break,
             }
@@ -185,9 +185,8 @@ impl LogRecovery {
         let mut reader = Reader::new(&self.stored.records);
         let mut records = Vec::new();
         while reader.remaining() > 0 {
-            records.push(
-                reader.block().and_then(decode).map_err(|_| other_program("a record of another type"))?,
-            );
+            let record = next_value(&mut reader).and_then(decode_stored);
+            records.push(record.map_err(|failure| unreadable(failure, "a record of another type"))?);
         }
         Ok(records)
     }
@@ -201,6 +200,10 @@ impl LogRecovery {
         backlog.count_growth(self.stored.records.len());
         (LogWriter::new(journal, backlog, generation), self.stored)
     }
+}
+
+fn next_value<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], StoredFailure> {
+    reader.block().or(Err(StoredFailure::Malformed))
 }
 
 /// Whether a device begins with a valid write of [`seedfast_boundary::wal`].

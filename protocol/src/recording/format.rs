@@ -2,10 +2,12 @@
 
 use super::causes::ReplayedUses;
 use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition, Refounding, take_task_panic};
+use crate::simulation::host::deep::with_nesting;
 use crate::simulation::host::lines::with_lines;
 use seedfast_campaign::panics::quietly;
 use seedfast_replay::{RecordingFormat, RecordingOrigin, ReplaySubject};
 use seedfast_runtime::recording::ProtocolHeader;
+use seedfast_typed::Nesting;
 use std::rc::Rc;
 #[cfg(feature = "serve")]
 use {seedfast_replay::CrashInterceptor, seedfast_runtime_real::CrashDelay};
@@ -28,6 +30,7 @@ impl RecordingFormat for ProtocolDefinition {
             present_members,
             has_lost_data,
             refounding,
+            has_deep_values,
             mut settings,
         } = header;
         if protocol != name {
@@ -61,7 +64,10 @@ impl RecordingFormat for ProtocolDefinition {
         let config =
             NodeConfig { origin, refounding, node, nodes, present_members, settings, has_transport: true };
         let uses = Rc::new(ReplayedUses::default());
-        let process = quietly(|| with_lines(&mut || uses.clone().follow(|| recorded.process(&config))))
+        // The statement may have been added or removed since, which must not change the outputs.
+        let nesting = Nesting::deep_if(has_deep_values);
+        let create = || with_lines(&mut || uses.clone().follow(|| recorded.process(&config)));
+        let process = quietly(|| with_nesting(nesting, create))
             .map_err(|why| format!("its node cannot be created: {why}"))?;
         let origin = RecordingOrigin { cluster, node, incarnation, rows, warning: None, other_commit: None };
         let take_fatal_panic = if self.allows_caught_panics { || None } else { take_task_panic };

@@ -1,10 +1,11 @@
 //! Records the turns of a node that serves.
 
-use crate::definition::{NodeConfig, NodeOrigin};
+use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
 use seedfast_boundary::{ClusterId, Input, Now, OperationId, Output, Step};
 use seedfast_node::record::{Tape, WatchedRecorder};
 use seedfast_runtime::recording::ProtocolHeader;
 use seedfast_runtime::runtime::drive::{DriveEnd, Tap};
+use seedfast_typed::Nesting;
 
 /// Records one run of a node, if its options ask for that.
 #[derive(Default)]
@@ -15,11 +16,16 @@ pub(crate) struct RecordingTap {
 }
 
 impl RecordingTap {
-    pub(crate) fn begin(tape: Option<Tape>, protocol: &str, cluster: ClusterId, config: &NodeConfig) -> Self {
+    pub(crate) fn begin(
+        tape: Option<Tape>,
+        definition: &ProtocolDefinition,
+        cluster: ClusterId,
+        config: &NodeConfig,
+    ) -> Self {
         let NodeConfig { node, nodes, settings, .. } = config.clone();
         let Some(tape) = tape else { return Self::default() };
         let header = ProtocolHeader {
-            protocol: protocol.into(),
+            protocol: definition.name.into(),
             release: env!("CARGO_PKG_VERSION").into(),
             cluster,
             node,
@@ -29,6 +35,7 @@ impl RecordingTap {
             present_members: config.present_members,
             has_lost_data: config.origin == NodeOrigin::LostData,
             refounding: config.refounding.map(|refounding| (refounding.number, refounding.source)),
+            has_deep_values: definition.nesting == Nesting::Deep,
             settings,
         };
         RecordingTap { recorder: Some(WatchedRecorder::new(&header.encode(), tape)), pending: Vec::new() }

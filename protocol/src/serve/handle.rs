@@ -8,7 +8,7 @@ use seedfast_node::assembly::{AfterRun, ProcessOwner};
 use seedfast_node::awaited::AwaitedValue;
 use seedfast_node::exit_error::ExitError;
 use seedfast_runtime::runtime::Runtime;
-use seedfast_typed::{MetricSet, STACK_BYTES};
+use seedfast_typed::MetricSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc;
@@ -109,9 +109,10 @@ impl EmbeddedNode {
     pub(super) fn start(definition: ProtocolDefinition, options: ServeNodeArgs) -> Result<Self, NodeError> {
         let shared = SharedHandleState::default();
         let own = shared.clone();
-        let builder = thread::Builder::new().name(definition.name.into()).stack_size(STACK_BYTES);
+        let nesting = definition.nesting;
+        let builder = thread::Builder::new().name(definition.name.into()).stack_size(nesting.stack_bytes());
         let spawned = builder.spawn(move || {
-            let outcome = panics::catch(|| run_until_stopped(definition, options, &own))
+            let outcome = panics::catch(|| nesting.adopt(|| run_until_stopped(definition, options, &own)))
                 .unwrap_or_else(|panic| Err(NodeError::Panicked(format!("the node {panic}"))));
             own.update(|state| {
                 state.outcome = Some(outcome);

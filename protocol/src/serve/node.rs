@@ -15,6 +15,7 @@ use seedfast_boundary::{Duration, NodeId, ObservationKind, Range, Start, one_lin
 use seedfast_node::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
 use seedfast_node::backend::log_backend;
 use seedfast_node::exit_error::ExitError;
+use seedfast_node::log::LogFormat;
 use seedfast_node::security::{
     ClientRights, ObservationSink, SecureListener, SecureRuntime, authenticate_native,
 };
@@ -25,6 +26,7 @@ use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Listener, Runtime, Stream, Task};
 use seedfast_runtime::transport::Refused;
 use seedfast_runtime::{supersedes, until_stopped};
+use seedfast_typed::{OVERFLOW_ADVICE, with_overflow_report};
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -68,9 +70,23 @@ pub(super) fn run(
     let served = ServedNode::check(definition, options).map_err(NodeError::of)?;
     let (id, flags) = (served.config.node.0, served.options.server.clone());
     let _span = error_span!("node", id).entered();
-    panics::catch(|| assembly::run(flags, owner, |server| served.serve(server, on_start)))
+    let report = overflow_line(id, flags.log.format);
+    let serve = || assembly::run(flags, owner, |server| served.serve(server, on_start));
+    panics::catch(|| with_overflow_report(Some(report.into()), serve))
         .map_err(|panic| NodeError::Panicked(format!("node {id} {panic}")))?
         .map_err(NodeError::of)
+}
+
+/// Returns the line of the log for a stack overflow. It is prepared in advance, so it has no time.
+fn overflow_line(id: u8, format: LogFormat) -> String {
+    let message = format!("stack overflow: {OVERFLOW_ADVICE}");
+    match format {
+        LogFormat::Text => format!("ERROR node{{id={id}}}: {message}\n"),
+        LogFormat::Json => {
+            let span = serde_json::json!({ "id": id, "name": "node" });
+            format!("{}\n", serde_json::json!({ "level": "ERROR", "message": message, "span": span }))
+        }
+    }
 }
 
 impl ServedNode {
@@ -155,7 +171,7 @@ impl ServedNode {
         check_accepted()?;
 
         let tape = flags.record.begin(node, &files).await?;
-        let mut tap = RecordingTap::begin(tape, definition.name, identity.cluster, config);
+        let mut tap = RecordingTap::begin(tape, definition, identity.cluster, config);
         let count_start = async || {
             let counted = data.clone();
             files.run(move || incarnation::next(&counted)).await.map_err(|why| {

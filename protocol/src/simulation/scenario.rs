@@ -5,9 +5,11 @@ use super::plan::phases::PINNED;
 use super::run::{canaries, protocol_scene};
 use super::statements::ProtocolPlanner;
 use crate::Protocol;
+use seedfast_campaign::naming_overflow;
 use seedfast_harness::ProcessSpec;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Canary, CanaryRun, KnownFailures, Plan, PlanNumbers, Probe, Scenario, Scene};
+use seedfast_typed::Nesting;
 use std::collections::BTreeMap;
 
 impl Scenario for ProtocolPlanner<'_> {
@@ -59,12 +61,23 @@ impl Scenario for ProtocolPlanner<'_> {
         Ok(Box::new(protocol_scene(self, plan, seed)?))
     }
 
+    fn has_deep_values(&self) -> bool {
+        self.definition.nesting == Nesting::Deep
+    }
+
     fn canaries(&self) -> Vec<Canary> {
         canaries::applicable(self)
     }
 
     fn run_canary(&self, canary: Canary, seed: u64) -> CanaryRun {
-        canaries::run_with(self, canary, seed).unwrap_or(CanaryRun::NotApplied)
+        let describe = || {
+            (
+                format!("a canary of `{}` with seed {seed}", self.definition.name),
+                "the same command".to_owned(),
+            )
+        };
+        let run = || self.definition.nesting.enter(|| canaries::run_with(self, canary, seed));
+        naming_overflow(&describe, run).unwrap_or(CanaryRun::NotApplied)
     }
 }
 
@@ -115,6 +128,10 @@ impl<S> Scenario for Protocol<S> {
 
     fn scene(&self, plan: &Plan, seed: u64) -> Result<Box<dyn Scene>, String> {
         self.planner().scene(plan, seed)
+    }
+
+    fn has_deep_values(&self) -> bool {
+        self.planner().has_deep_values()
     }
 
     fn canaries(&self) -> Vec<Canary> {

@@ -167,7 +167,7 @@ impl<R: Serialize + DeserializeOwned + Debug, S: Serialize + DeserializeOwned> T
         };
         self.has_gap = result.is_err();
         // A halted log completes nothing more, and the node is about to end. An error would turn that into a panic of `run`.
-        if matches!(result, Ok(()) | Err(LogError::Halted)) {
+        if matches!(result, Ok(()) | Err(LogError::Halted | LogError::TooDeep)) {
             self.pending.push_back((self.log.appended(), completion));
         } else {
             _ = completion.send(result);

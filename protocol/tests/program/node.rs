@@ -52,7 +52,18 @@ fn main() -> ExitCode {
             beacon::beacon().main()
         }
         "first" => ledger::<First>().main(),
-        "chained" => chain::chained().main(),
+        "chained" => chain::chained(name, 3).main(),
+        "deep-chained" => chain::chained(name, 3).deep_values().main(),
+        "ordered-chained" => chain::chained(name, 3).ordered_links().main(),
+        "deep-ordered-chained" => chain::chained(name, 3).ordered_links().deep_values().main(),
+        "relapsing" => chain::relapsing().main(),
+        "deep-relapsing" => chain::relapsing().deep_values().main(),
+        #[cfg(feature = "sim")]
+        "recursing" => {
+            let workload = ClientWorkload::unchecked(|_| chain::ChainRequest::Recurse);
+            chain::chained("recursing", 1).clients(1, workload).main()
+        }
+        "wide" => ledger::<chain::Wide>().main(),
         "club" => club::club().main(),
         "recovering" => club::club().recovers_lost_data().main(),
         "refounding" => club::club().founds_again().main(),

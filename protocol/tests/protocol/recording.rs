@@ -46,6 +46,7 @@ fn header(node: u8) -> ProtocolHeader {
         present_members: PeerSet::first(3),
         has_lost_data: false,
         refounding: None,
+        has_deep_values: true,
         settings: [("factor".into(), 10)].into(),
     }
 }
@@ -254,7 +255,7 @@ fn torn_recordings_replay_and_all_other_bad_input_gets_a_sentence() {
     let good = heartbeats(0, 5, 0);
     let (mut damaged, mut newer) = (good.clone(), header(0).encode());
     damaged[good.len() - 1] ^= 1;
-    newer[4] = 5;
+    newer[4] = 6;
     let changed = |header: ProtocolHeader| with_header(&good, &header.encode());
     fs::write(site.path("good.rec"), &good).unwrap();
     for (bytes, command, code, sentence) in [
@@ -266,7 +267,7 @@ fn torn_recordings_replay_and_all_other_bad_input_gets_a_sentence() {
         (Vec::new(), "show good.rec", 0, "1 recording\n"),
         (damaged, "replay", 2, "it is damaged at byte"),
         (b"some text".to_vec(), "replay", 2, "it is not a recording"),
-        (with_header(&good, &newer), "replay", 2, "has version 5, and this build reads up to version 4"),
+        (with_header(&good, &newer), "replay", 2, "has version 6, and this build reads up to version 5"),
         (with_header(&good, b"\x05\0\0\0build"), "replay", 2, "a recording of seedfast-kv"),
         (
             changed(ProtocolHeader { protocol: "raft".into(), ..header(0) }),
@@ -320,6 +321,14 @@ fn a_recording_of_version_3_is_read() {
     let reader = TurnReader::open(&include_bytes!("../fixtures/recording-3.rec")[..]).unwrap();
     let header = ProtocolHeader::decode(reader.header()).unwrap().unwrap();
     assert_eq!((header.nodes, header.refounding), (PeerSet::first(1), Some((1, NodeId(0)))));
+    assert_eq!(header.encode(), reader.header());
+}
+
+#[test]
+fn a_recording_of_version_5_is_read() {
+    let reader = TurnReader::open(&include_bytes!("../fixtures/recording-5.rec")[..]).unwrap();
+    let header = ProtocolHeader::decode(reader.header()).unwrap().unwrap();
+    assert_eq!((header.nodes, header.has_deep_values), (PeerSet::first(3), false));
     assert_eq!(header.encode(), reader.header());
 }
 

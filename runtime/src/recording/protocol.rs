@@ -10,8 +10,9 @@ use alloc::vec::Vec;
 /// The first bytes of the header. A replica's header begins with the length of a string, which cannot be this.
 const MARK: [u8; 4] = [0xff; 4];
 /// Version 2 adds the origin after the nodes, and version 3 the refounding after that. Version 4 adds the present members,
-/// and its refounding has the number 0 if there is none. A node writes the lowest version that describes it.
-const VERSION: u8 = 4;
+/// and its refounding has the number 0 if there is none. Version 5 has the same fields, and is that of a node without deep
+/// values. A node writes the lowest version that describes it.
+const VERSION: u8 = 5;
 
 /// The parameters from which the node of a protocol was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +35,8 @@ pub struct ProtocolHeader {
     pub has_lost_data: bool,
     /// The number and the source of the restore that has founded the node's cluster again.
     pub refounding: Option<(u64, NodeId)>,
+    /// Whether the node had the limit of nesting and the stack of `deep_values`, as all had up to release 0.1.7.
+    pub has_deep_values: bool,
     /// The values of the protocol's settings.
     pub settings: BTreeMap<String, u64>,
 }
@@ -44,6 +47,7 @@ impl ProtocolHeader {
         let mut bytes = MARK.to_vec();
         let is_founder = self.nodes.contains(self.node) && !self.has_lost_data;
         let version = match self.refounding {
+            _ if !self.has_deep_values => 5,
             _ if self.present_members != self.nodes => 4,
             Some(_) => 3,
             None if is_founder => 1,
@@ -101,6 +105,7 @@ impl ProtocolHeader {
             present_members: PeerSet::EMPTY,
             has_lost_data: version > 1 && reader.u8()? != 0,
             refounding: if version > 2 { Some((reader.u64()?, NodeId(reader.u8()?))) } else { None },
+            has_deep_values: version < 5,
             settings: BTreeMap::new(),
         };
         header.refounding.take_if(|(number, _)| *number == 0);

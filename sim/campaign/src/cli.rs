@@ -30,7 +30,6 @@ pub use crate::options::commands::{DEFAULT_DIRECTORY, DEFAULT_DURATION};
 pub use crate::play::level::{Level, LevelGoal};
 
 use crate::base::parameters::WithParameters;
-use crate::base::stack::with_large_stack;
 use crate::base::user_error::UserError;
 use crate::base::{panics, ticker};
 use crate::commands::{explore, merge, run, shrink};
@@ -283,12 +282,7 @@ fn run_adapted<E: Extension>(
         return 2;
     }
     let result = panics::escaping(|| match parsed.command {
-        // It runs no scenario, and its history may need the address space of the large stack.
-        #[cfg(feature = "jepsen")]
-        AnyCommand::Common(command) if matches!(*command, CliCommand::Check(_)) => {
-            run_common::<E>(scenarios, *command, console)
-        }
-        AnyCommand::Common(command) => with_large_stack(|| run_common::<E>(scenarios, *command, console)),
+        AnyCommand::Common(command) => run_common::<E>(scenarios, *command, console),
         AnyCommand::More(command) => command.run(console),
     });
     result.unwrap_or_else(|problem| {

@@ -13,7 +13,7 @@
 //! | `cli` | the module `cli`: the commands `run`, `explore`, `replay`, `shrink`, `show`, `play`, `why`, `fixed`, `keep` and `merge` for your scenarios |
 //! | `commands` | the same without `check` |
 //! | `jepsen` | the command `check` |
-//! | `typed` | the large stacks that `seedfast-typed` needs for nested messages |
+//! | `typed` | the stacks and the limits of nesting that `seedfast-typed` needs |
 //! | `contracts` | the evaluation of `requires!`, `ensures!` and `invariant!` of `seedfast-boundary` |
 #![forbid(unsafe_code)]
 // Only the command line uses all of the engine. The compiler generates no code for what is unused.
@@ -56,7 +56,7 @@ pub use base::secrets::{
     SECRET_PLACEHOLDER, conceal_variable, is_secret_field, is_secret_header, is_secret_name, looks_generated,
     mask, mask_data,
 };
-pub use base::stack::STACK_BYTES;
+pub use base::stack::{STACK_BYTES, naming_overflow};
 pub use base::status::{StatusEntry, pause_status};
 pub use base::user_error::FailedStart;
 pub use base::watchdog::{stretched, within_watchdog};

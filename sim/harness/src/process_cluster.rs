@@ -57,6 +57,7 @@ pub struct ProcessCluster {
     settings: SettingRanges,
     edits: Vec<ScheduleEdit>,
     allows_storms: bool,
+    has_deep_values: bool,
 }
 
 impl fmt::Debug for ProcessCluster {
@@ -82,6 +83,7 @@ impl ProcessCluster {
             settings: BTreeMap::new(),
             edits: Vec::new(),
             allows_storms: false,
+            has_deep_values: false,
         }
     }
 
@@ -150,6 +152,13 @@ impl ProcessCluster {
         self
     }
 
+    /// Gives typed processes the limit of nesting and the stack that `Protocol::deep_values` gives to a protocol.
+    #[must_use]
+    pub fn deep_values(mut self) -> Self {
+        self.has_deep_values = true;
+        self
+    }
+
     /// Counts the failures whose kind contains `pattern`, without failing or stopping the campaign. A report prints the
     /// call for its failure.
     ///
@@ -199,7 +208,14 @@ impl Scenario for ProcessCluster {
         } else {
             plan.schedule.edit(|schedule| self.edits.iter().for_each(|edit| edit(schedule)));
         }
+        if self.has_deep_values {
+            plan.set(PlanKey::DeepValues, 0);
+        }
         plan
+    }
+
+    fn has_deep_values(&self) -> bool {
+        self.has_deep_values
     }
 
     fn known_failures(&self) -> KnownFailures {

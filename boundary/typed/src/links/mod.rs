@@ -116,8 +116,11 @@ impl OrderedLinks {
     }
 
     /// Replaces the messages among the outputs from `first` on with frames. They keep their places, because a crash can
-    /// cut the outputs anywhere.
-    pub(crate) fn wrap_messages(&mut self, first: usize, now: Instant, out: &mut Outbox) {
+    /// cut the outputs anywhere. The links to `gaps` break, because the turn could not send one of their messages.
+    pub(crate) fn wrap_messages(&mut self, first: usize, gaps: PeerSet, now: Instant, out: &mut Outbox) {
+        for peer in gaps.without(self.node).iter() {
+            self.link(peer, now, out).0.skip_message();
+        }
         let first = first.min(out.outputs().len());
         for output in out.outputs_mut().split_off(first) {
             let Output::Send { to, kind, group: GroupId(group @ (0 | DEFERRED..)), frame } = output else {
@@ -139,6 +142,13 @@ impl OrderedLinks {
             let (link, mut turn) = self.link(from, now, out);
             link.receive(frame, &mut turn);
         }
+    }
+
+    /// Breaks the link whose last message was not delivered, so that no later one follows it.
+    pub(crate) fn refuse_message(&mut self, from: NodeId, now: Instant, out: &mut Outbox) {
+        self.events.retain(|(peer, _)| *peer != from);
+        let (link, mut turn) = self.link(from, now, out);
+        link.close(peer::TOO_DEEP, &mut turn);
     }
 
     pub(crate) fn timer(&mut self, timeout: Duration, now: Instant, out: &mut Outbox) {

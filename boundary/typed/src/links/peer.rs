@@ -13,6 +13,7 @@ use seedfast_boundary::{Duration, Instant, Kind};
 
 /// Maximum bytes of the messages that wait for one peer. Beyond them the link breaks.
 const MAX_BACKLOG: usize = 64 << 20;
+pub(super) const TOO_DEEP: &str = "a message is nested too deeply";
 
 pub(super) struct PeerLink {
     tokens: Random,
@@ -22,8 +23,8 @@ pub(super) struct PeerLink {
     waiting: MessageQueue,
     /// Whether the protocol has learnt of a break, and not yet of a new connection. Its messages are discarded meanwhile.
     is_down: bool,
-    /// Whether a message did not fit into the backlog. No later one may follow it, and the next timer breaks the link.
-    has_overflowed: bool,
+    /// Why a message was not sent. No later one may follow it, and the next timer breaks the link.
+    gap: Option<&'static str>,
     /// Whether this end tries to connect. It accepts a connection in any case.
     pub(super) is_wanted: bool,
     connect_at: Instant,
@@ -40,7 +41,7 @@ impl PeerLink {
             connection: None,
             waiting: MessageQueue::default(),
             is_down: false,
-            has_overflowed: false,
+            gap: None,
             is_wanted: false,
             connect_at: Instant::ZERO,
             attempts: 0,
@@ -55,13 +56,23 @@ impl PeerLink {
 
     pub(super) fn send(&mut self, kind: Kind, message: &[u8], turn: &mut LinkTurn<'_>) {
         self.is_wanted = true;
-        self.has_overflowed |= self.backlog() > MAX_BACKLOG;
-        if self.is_down || self.has_overflowed {
+        if self.backlog() > MAX_BACKLOG {
+            self.gap = Some("too many messages wait");
+        }
+        if self.is_down || self.gap.is_some() {
             return;
         }
         self.waiting.push(kind, message.to_vec());
         if let Some(connection) = &mut self.connection {
             connection.fill_window(&mut self.waiting, turn);
+        }
+    }
+
+    /// Takes the place of [`send`](Self::send) for a message that is too deep.
+    pub(super) fn skip_message(&mut self) {
+        self.is_wanted = true;
+        if !self.is_down {
+            self.gap = Some(TOO_DEEP);
         }
     }
 
@@ -89,7 +100,7 @@ impl PeerLink {
         }
     }
 
-    fn close(&mut self, why: &'static str, turn: &mut LinkTurn<'_>) {
+    pub(super) fn close(&mut self, why: &'static str, turn: &mut LinkTurn<'_>) {
         if let Some(LinkConnection { tokens: (own, other), .. }) = self.connection {
             turn.send(CONTROL, LinkFrame::control(Reset, own, other));
         }
@@ -99,7 +110,7 @@ impl PeerLink {
 
     pub(super) fn deadline(&self, timeout: Duration) -> Instant {
         match &self.connection {
-            _ if self.has_overflowed => Instant::ZERO,
+            _ if self.gap.is_some() => Instant::ZERO,
             Some(connection) => connection.deadline(timeout),
             None if self.is_wanted => self.connect_at,
             None => Instant::FAR_FUTURE,
@@ -109,7 +120,7 @@ impl PeerLink {
     /// Does what the deadline was for.
     pub(super) fn timer(&mut self, timeout: Duration, turn: &mut LinkTurn<'_>) {
         match &mut self.connection {
-            _ if self.has_overflowed => self.close("too many messages wait", turn),
+            _ if let Some(why) = self.gap => self.close(why, turn),
             Some(connection) if connection.breaks_at(timeout) <= turn.now => {
                 self.close("it has timed out", turn)
             }

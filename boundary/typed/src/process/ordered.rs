@@ -1,6 +1,7 @@
 //! The turns of a node whose links are ordered.
 
 use super::{Context, Typed, TypedProcess};
+use crate::encoding::DecodeFailure;
 use crate::links::frame::OVERHEAD;
 use crate::links::{LINK_TIMER, LinkEvent, OrderedLinks};
 use seedfast_boundary::{GroupId, Input, NodeId, Now, Outbox, QueueRelease};
@@ -37,7 +38,11 @@ impl<P: TypedProcess> Typed<P> {
             input => self.enter(now, out, |protocol, cx| Self::dispatch(protocol, input, cx)),
         }
         while let Some((peer, event)) = self.links().next_event() {
-            self.enter(now, out, |protocol, cx| Self::dispatch_event(protocol, peer, event, cx));
+            let mut is_gap = false;
+            self.enter(now, out, |protocol, cx| is_gap = Self::dispatch_event(protocol, peer, event, cx));
+            if is_gap {
+                self.links().refuse_message(peer, now.monotonic, out);
+            }
         }
         if ends_burst && self.protocol.accepts_links() {
             let members = self.nodes;
@@ -45,7 +50,8 @@ impl<P: TypedProcess> Typed<P> {
         }
     }
 
-    fn dispatch_event(protocol: &mut P, peer: NodeId, event: LinkEvent, cx: &mut Context<'_, P>) {
+    /// Returns whether the event was a valid message that this node had to refuse.
+    fn dispatch_event(protocol: &mut P, peer: NodeId, event: LinkEvent, cx: &mut Context<'_, P>) -> bool {
         match event {
             LinkEvent::Up { was_down } => {
                 if was_down {
@@ -57,12 +63,18 @@ impl<P: TypedProcess> Typed<P> {
                 cx.log(format_args!("link to {peer} down ({why})"));
                 protocol.on_link_down(peer, cx);
             }
-            LinkEvent::Message(bytes) => Self::deliver(protocol, peer, Self::decode(&bytes), cx),
+            LinkEvent::Message(bytes) => {
+                let decoded = Self::decode(&bytes);
+                let is_refused = matches!(decoded, Err(DecodeFailure::TooDeep | DecodeFailure::OutOfMemory));
+                Self::deliver(protocol, peer, decoded, cx);
+                return is_refused;
+            }
             LinkEvent::Room => {
                 if cx.queues.release(QueueRelease { peer, bytes: 0 }) {
                     protocol.input(Input::Writable { peer }, cx);
                 }
             }
         }
+        false
     }
 }

@@ -218,6 +218,7 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
         let belongs = [
             "runtime-real/src/sys_",
             "linux/src/job/sys_",
+            "protocol/src/sys_",
             "protocol/src/simulation/run/host/sys_",
             "linux/kernel/src/platform/sys_",
             "linux/kernel/src/platform/function/sys_",

@@ -32,7 +32,7 @@ use seedfast_boundary::PeerSet;
 use seedfast_harness::sampler::{Draws, environment};
 use seedfast_harness::{ProtocolSearch, add_clients};
 use seedfast_runtime::transport;
-use seedfast_sim::{Plan, PlanKey, Turns};
+use seedfast_sim::{Plan, PlanKey, Scenario, Turns};
 use situations::SITUATIONS;
 
 /// Number of operations in an exploration, whose size grows with each message.
@@ -127,6 +127,9 @@ fn with_faults(course: &SeedCourse<'_>, search: Option<&ProtocolSearch<'_>>, see
         plan.set(PlanKey::Founders, course.founders.into());
     }
     messages::set_kinds(planner, &mut plan);
+    if planner.has_deep_values() {
+        plan.set(PlanKey::DeepValues, 0);
+    }
     let operators = u8::from(course.spares.is_some() && spec.operator.is_some());
     if let endpoints @ 1.. =
         spec.clients.as_ref().map_or(0, |clients| clients.count).saturating_add(operators)

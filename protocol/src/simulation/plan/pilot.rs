@@ -41,8 +41,10 @@ pub(in crate::simulation) fn timers<'a>(planner: &'a ProtocolPlanner<'_>) -> &'a
             .contains(&FaultFamily::Partitions)
             .then_some(ISOLATED_AT);
         let copy = planner.clone().into_owned();
+        let nesting = planner.definition.nesting;
         // Any command may draw a plan. If a turn never returns, the run of the seed reports that.
-        let trace = within_watchdog(move || pilot_trace(copy, isolated_at)).unwrap_or_default();
+        let trace =
+            within_watchdog(move || nesting.enter(|| pilot_trace(copy, isolated_at))).unwrap_or_default();
         let events = TraceReader::new(&trace).into_iter().flatten().map_while(Result::ok);
         TimerProfile::of_trace(
             &mut events.filter_map(|event| without_link_timer(planner, event)),

@@ -6,7 +6,7 @@ use crate::simulation::plan::messages::SHORTEST_LINK_TIMEOUT;
 use crate::simulation::statements::ProtocolPlanner;
 use seedfast_boundary::Duration;
 use seedfast_sim::{Plan, PlanKey};
-use seedfast_typed::LINK_TIMEOUT;
+use seedfast_typed::{LINK_TIMEOUT, Nesting};
 
 /// Returns the definition for one run.
 pub(super) fn planned_definition(
@@ -22,6 +22,9 @@ pub(super) fn planned_definition(
     }
     definition.messaging.has_inner_kinds = plan.has(&PlanKey::InnerKinds);
     definition.messaging.names_variants = plan.has(&PlanKey::NamesVariants);
+    if plan.has(&PlanKey::DeepValues) {
+        definition.nesting = Nesting::Deep;
+    }
     Ok(definition)
 }
 

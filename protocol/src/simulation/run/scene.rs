@@ -8,6 +8,7 @@ use super::costs::CostJudge;
 use super::digests::DigestJudge;
 use super::early_end::SettlingRun;
 use super::full_stack::{ClientLinks, StackNode, stored_members};
+use super::host::deep::with_nesting;
 use super::messaging::change_link_timeout;
 use super::nodes::{RunningNodes, TYPED_EVENT};
 use super::operator::OperatedCluster;
@@ -138,10 +139,10 @@ impl Scene for ProtocolScene {
             process.set_branch_oracle(branches.oracle(node));
         }
         let process = WatchedProcess::new(self.running.clone(), node, process);
-        match self.is_full_stack() {
+        with_nesting(self.definition.nesting, || match self.is_full_stack() {
             true => Box::new(StackNode::new(process, &self.definition, config)),
             false => Box::new(process),
-        }
+        })
     }
 
     fn devices(&mut self, node: NodeId) -> Formatted {
@@ -461,7 +462,8 @@ impl Scene for ProtocolScene {
     }
 
     fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {
-        if kind == STEP { self.running.judges.borrow().specifications.describe(bytes) } else { None }
+        let describe = || self.running.judges.borrow().specifications.describe(bytes);
+        if kind == STEP { self.definition.nesting.enter(describe) } else { None }
     }
 
     fn refusal(&self) -> Option<String> {

@@ -75,6 +75,24 @@ impl ReplayHint<'_> {
     }
 }
 
+/// The command that replays any seed of a scenario. It is prepared once, because that takes system calls.
+pub(crate) struct SeedCommand {
+    before: String,
+    after: String,
+}
+
+impl SeedCommand {
+    pub(crate) fn of(scenario: &str) -> Self {
+        let command = crate::base::secrets::mask(&ReplayHint::Seed.command(scenario, u64::MAX));
+        let (before, after) = command.rsplit_once(&u64::MAX.to_string()).unwrap_or((&command, ""));
+        SeedCommand { before: before.to_owned(), after: after.to_owned() }
+    }
+
+    pub(crate) fn with_seed(&self, seed: u64) -> String {
+        format!("{}{seed}{}", self.before, self.after)
+    }
+}
+
 fn bundle_words(bundle: &Path) -> String {
     shell_path(bundle) + &secret_flags()
 }

@@ -180,6 +180,14 @@ pub(crate) fn set_test_command(command: String) {
     TEST_COMMAND.set(Some(command));
 }
 
+/// Does the same only while `work` runs.
+pub(crate) fn with_test_command<T>(command: String, work: impl FnOnce() -> T) -> T {
+    let former = TEST_COMMAND.replace(Some(command));
+    let result = work();
+    TEST_COMMAND.set(former);
+    result
+}
+
 /// Returns the command that runs this program or test with a subcommand, whose words are quoted already.
 pub(crate) fn subcommand(words: &str) -> String {
     crate::base::secrets::spare(words);

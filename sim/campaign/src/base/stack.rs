@@ -1,22 +1,70 @@
-//! The stacks on which a scenario's code runs. A typed message may be nested deeply, so they are large.
+//! The stacks on which a scenario's code runs, and what is printed if one overflows.
 
 use std::thread::Builder;
 
 #[cfg(feature = "typed")]
-pub use seedfast_typed::STACK_BYTES;
-#[cfg(feature = "typed")]
-pub(crate) use seedfast_typed::with_large_stack;
+pub(crate) use seedfast_typed::{Nesting, OVERFLOW_ADVICE, overflow_report, with_overflow_report};
+#[cfg(not(feature = "typed"))]
+pub(crate) use untyped::{Nesting, OVERFLOW_ADVICE, overflow_report, with_overflow_report};
 
 /// The usual size of a main thread's stack.
-#[cfg(not(feature = "typed"))]
-pub const STACK_BYTES: usize = 8 << 20;
+pub const STACK_BYTES: usize = Nesting::Ordinary.stack_bytes();
 
+/// Without typed values, all work stays on the stack of its thread, and only the standard library reports an overflow.
 #[cfg(not(feature = "typed"))]
-pub(crate) fn with_large_stack<T>(work: impl FnOnce() -> T) -> T {
-    work()
+mod untyped {
+    use std::sync::Arc;
+
+    pub(crate) const OVERFLOW_ADVICE: &str = "";
+
+    pub(crate) enum Nesting {
+        Ordinary,
+    }
+
+    impl Nesting {
+        pub(crate) fn deep_if(_: bool) -> Self {
+            Nesting::Ordinary
+        }
+
+        pub(crate) const fn stack_bytes(self) -> usize {
+            8 << 20
+        }
+
+        pub(crate) fn enter<T>(self, work: impl FnOnce() -> T) -> T {
+            work()
+        }
+
+        pub(crate) fn adopt<T>(self, work: impl FnOnce() -> T) -> T {
+            work()
+        }
+    }
+
+    pub(crate) fn overflow_report() -> Option<Arc<str>> {
+        None
+    }
+
+    pub(crate) fn with_overflow_report<T>(_: Option<Arc<str>>, work: impl FnOnce() -> T) -> T {
+        work()
+    }
 }
 
-/// Returns the builder of a thread that runs a scenario.
+/// Returns the builder of a thread that runs a scenario. Its work has to pass through [`on_scenario_thread`].
 pub(crate) fn scenario_thread(name: String) -> Builder {
     Builder::new().name(name).stack_size(STACK_BYTES)
+}
+
+/// Returns the work of such a thread, which reports an overflow as the calling thread would.
+pub(crate) fn on_scenario_thread<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    let report = overflow_report();
+    move || Nesting::Ordinary.adopt(|| with_overflow_report(report, work))
+}
+
+/// Runs `work`. An overflow is reported with the name and the command that `describe` returns, unless a caller has
+/// described the run already.
+pub fn naming_overflow<T>(describe: &dyn Fn() -> (String, String), work: impl FnOnce() -> T) -> T {
+    let report = overflow_report().unwrap_or_else(|| {
+        let (run, command) = describe();
+        format!("\nerror: stack overflow in {run}: {OVERFLOW_ADVICE}\n  {command} reproduces it\n").into()
+    });
+    with_overflow_report(Some(report), work)
 }

@@ -1,6 +1,6 @@
 //! Bounds the time on the wall clock of work that may loop forever.
 
-use crate::base::stack::scenario_thread;
+use crate::base::stack::{on_scenario_thread, scenario_thread};
 use crate::base::user_error::UserError;
 use crate::base::{interrupt, panics};
 use seedfast_sim::flood_progress;
@@ -112,10 +112,10 @@ fn attended_boxed(
 ) -> Result<Option<Box<dyn Any + Send>>, UserError> {
     // The channel only reports the thread's end, by closing.
     let (running, ended) = mpsc::channel::<()>();
-    let spawned = scenario_thread("replay".to_owned()).spawn(move || {
+    let spawned = scenario_thread("replay".to_owned()).spawn(on_scenario_thread(move || {
         let _running = running;
         panics::escaping(work)
-    });
+    }));
     let thread = spawned.map_err(|error| UserError::new(format!("no thread can be started: {error}")))?;
     let mut clock = WaitClock::start();
     while ended.recv_timeout(patience.min(TICK)) == Err(RecvTimeoutError::Timeout) {

@@ -1,7 +1,7 @@
 //! Confirms the failures that a report may show, by replays of their bundle. The others are only counted.
 
 use crate::base::panics;
-use crate::base::stack::scenario_thread;
+use crate::base::stack::{on_scenario_thread, scenario_thread};
 use crate::base::user_error::UserError;
 use crate::base::watchdog::{DIAGNOSIS_SLOWDOWN, stretched};
 use crate::engine::campaign::{EXAMPLES, MOST_KINDS, Signatures};
@@ -103,7 +103,7 @@ fn replay(world: &mut World, subject: Subject<'_>) -> Result<(Outcome, Vec<u8>),
     }
     std::thread::scope(|scope| {
         let work = || panics::caught(|| subject.record(&mut World::new())).map_err(UserError::new).flatten();
-        match scenario_thread("replay".to_owned()).spawn_scoped(scope, work) {
+        match scenario_thread("replay".to_owned()).spawn_scoped(scope, on_scenario_thread(work)) {
             Ok(thread) => thread.join().expect("its panics are caught"),
             Err(_) => subject.record(world),
         }

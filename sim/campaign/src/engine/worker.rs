@@ -1,8 +1,10 @@
 //! A worker: a thread with a world of its own, which it reuses for every seed.
 
+use crate::base::hint::SeedCommand;
 use crate::base::names::{self, Name};
-use crate::base::panics;
+use crate::base::stack::naming_overflow;
 use crate::base::user_error::UserError;
+use crate::base::{panics, parameters};
 use crate::engine::board::{Board, Recheck, SeedItem, WorkerTask};
 use crate::engine::campaign::{Campaign, CampaignState};
 use crate::engine::confirmation::{ExplainedRun, FailureRank, FailureShortlist};
@@ -138,6 +140,8 @@ pub(super) struct CampaignWork {
     control_deadline: Option<Instant>,
     reruns: RerunSample,
     new_process: Option<NewProcess>,
+    /// One for each scenario.
+    replays: Vec<SeedCommand>,
     explains: bool,
     counts_behaviours: bool,
     shortlist: Mutex<FailureShortlist>,
@@ -165,6 +169,7 @@ impl CampaignWork {
                 .map(|(end, limit)| end + limit / CONTROL_OVERTIME),
             reruns: RerunSample::new(campaign, state.flags.has_default_reruns),
             new_process: NewProcess::of_this_thread(campaign.watchdog),
+            replays: campaign.scenarios.iter().map(|scenario| SeedCommand::of(scenario.name())).collect(),
             explains: state.explained.is_some(),
             counts_behaviours: !state.behaviours.is_empty(),
             shortlist: Mutex::new(FailureShortlist::after(&state.sums.signatures)),
@@ -227,7 +232,16 @@ impl CampaignWork {
     fn watched<T>(&self, worker: usize, item: SeedItem, task: impl FnOnce() -> T) -> Option<T> {
         let board = self.board.clone();
         self.board.watch(worker, Some(item));
-        monitor::SUBJECT.set(Some((if self.space.is_some() { "schedule" } else { "seed" }, item.seed)));
+        let noun = if self.space.is_some() { "schedule" } else { "seed" };
+        monitor::SUBJECT.set(Some((noun, item.seed)));
+        let describe = || {
+            let command = match self.space {
+                Some(_) => "the same exploration".to_owned(),
+                None => format!("`{}`", self.replays[item.place].with_seed(item.seed)),
+            };
+            (format!("{noun} {} of `{}`", item.seed, parameters::split(item.scenario.name()).0), command)
+        };
+        let task = || naming_overflow(&describe, task);
         let result = executor::cancellable(Box::new(move || !board.is_wanted(item.index)), task);
         monitor::SUBJECT.set(None);
         self.board.watch(worker, None);

@@ -173,6 +173,10 @@ fn run_to(case: &ReplayTarget, stop: StopPoint) -> Result<(), UserError> {
     if replay_programs(case, stop).unwrap_or(true) {
         return Ok(());
     }
+    execute::on_stack_of(case.scenario, case.seed, &case.plan, || step_to(case, stop))
+}
+
+fn step_to(case: &ReplayTarget, stop: StopPoint) -> Result<(), UserError> {
     let (mut world, mut scene) = (World::new(), execute::scene(case.scenario, case.seed, &case.plan)?);
     let before = time_of_turn(case, stop)?.checked_sub(1);
     if before.is_none() {

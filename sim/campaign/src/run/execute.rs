@@ -2,11 +2,13 @@
 
 use crate::base::hint::ReplayHint;
 use crate::base::panics::quietly;
+use crate::base::parameters;
+use crate::base::stack::{Nesting, naming_overflow};
 use crate::base::user_error::UserError;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::trace::{NoTrace, TraceSink};
 use seedfast_sim::{
-    DescribedWrite, Outcome, Plan, RunOutput, RunRequest, Scenario, Scene, World, run_plan,
+    DescribedWrite, Outcome, Plan, PlanKey, RunOutput, RunRequest, Scenario, Scene, World, run_plan,
     with_described_writes,
 };
 
@@ -49,12 +51,26 @@ fn run_scene(
     branch: Option<Branch>,
     sink: &mut dyn TraceSink,
 ) -> Result<RunOutput, UserError> {
-    let mut scene = scene(scenario, request.seed, request.plan)?;
-    let output = run_plan(world, request, branch, &mut *scene, sink);
-    match scene.refusal() {
-        Some(why) => Err(refused(scenario, request.seed, &why)),
-        None => Ok(output),
-    }
+    on_stack_of(scenario, request.seed, request.plan, || {
+        let mut scene = scene(scenario, request.seed, request.plan)?;
+        let output = run_plan(world, request, branch, &mut *scene, sink);
+        match scene.refusal() {
+            Some(why) => Err(refused(scenario, request.seed, &why)),
+            None => Ok(output),
+        }
+    })
+}
+
+/// Runs `work` with the limit of nesting and the stack of a plan.
+pub(crate) fn on_stack_of<T>(scenario: &dyn Scenario, seed: u64, plan: &Plan, work: impl FnOnce() -> T) -> T {
+    let nesting = Nesting::deep_if(scenario.has_deep_values() || plan.has(&PlanKey::DeepValues));
+    naming_seed(scenario, seed, || nesting.enter(work))
+}
+
+/// The plan may be a shrunk or a stored one, which the seed alone would not draw.
+fn naming_seed<T>(scenario: &dyn Scenario, seed: u64, work: impl FnOnce() -> T) -> T {
+    let run = || format!("a run of `{}` with seed {seed}", parameters::split(scenario.name()).0);
+    naming_overflow(&|| (run(), "the same command".to_owned()), work)
 }
 
 /// Runs a plan for a reader, and also returns the writes that its processes have described.
@@ -91,8 +107,9 @@ pub(crate) fn branch(
 /// # Errors
 /// If the scenario panics.
 pub(crate) fn plan(scenario: &dyn Scenario, seed: u64) -> Result<Plan, UserError> {
-    let mut plan =
-        quietly(|| scenario.plan(seed)).map_err(|panic| panicked(scenario, seed, "drew its plan", &panic))?;
+    // A protocol runs once before it draws its first plan.
+    let drawn = naming_seed(scenario, seed, || quietly(|| scenario.plan(seed)));
+    let mut plan = drawn.map_err(|panic| panicked(scenario, seed, "drew its plan", &panic))?;
     // A schedule that comes straight from a `FaultMix` lists its limits.
     plan.schedule.gather_limits();
     Ok(plan)

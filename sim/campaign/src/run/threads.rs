@@ -2,7 +2,7 @@
 //!
 //! A booted cluster belongs to the thread that has started it, so a stage on new threads would have to boot again.
 
-use crate::base::stack::scenario_thread;
+use crate::base::stack::{on_scenario_thread, scenario_thread};
 use seedfast_sim::{BTreeMap, TreeEntry};
 use std::cell::Cell;
 use std::io;
@@ -31,10 +31,10 @@ impl WorkerThreads {
         if let TreeEntry::Vacant(place) = threads.entry(number) {
             let (sender, queue) = mpsc::channel::<ThreadWork>();
             let thread = scenario_thread(format!("worker {number}"));
-            thread.spawn(move || {
+            thread.spawn(on_scenario_thread(move || {
                 IS_WORKER.set(true);
                 queue.into_iter().for_each(|work| work());
-            })?;
+            }))?;
             place.insert(sender);
         }
         threads[&number].send(Box::new(work)).map_err(|_| io::Error::other("its thread has panicked"))

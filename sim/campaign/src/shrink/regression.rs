@@ -2,7 +2,7 @@
 
 use super::Shrunk;
 use crate::base::identity::BuildIdentity;
-use crate::base::stack::with_large_stack;
+use crate::base::stack::Nesting;
 use crate::base::user_error::UserError;
 use crate::run::execute;
 use crate::store::bundle::Bundle;
@@ -49,7 +49,8 @@ pub fn judge_bundle(scenarios: &[&'static dyn Scenario], text: &str) -> Result<O
     })?;
     let bundle = bundle.with_its_clocks(scenario);
     let plan = bundle.plan.clone();
-    with_large_stack(|| execute::execute(&mut World::new(), scenario, bundle.seed, &plan, &mut NoTrace))
+    Nesting::Ordinary
+        .enter(|| execute::execute(&mut World::new(), scenario, bundle.seed, &plan, &mut NoTrace))
 }
 
 /// Returns the source text of a test that contains the bundle.

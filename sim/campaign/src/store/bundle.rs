@@ -10,7 +10,7 @@
 //! the plan as it is written. It adds `has_judge` to the verdict, faults of the kind `branch`, `is_spaced` to triggers,
 //! `groups_exits` to the label of a request, `poisons_pages` to the disk, and further numbers of a plan, whose names begin with `seedfast-`.
 //! The plan of a cluster from an earlier bundle or regression gets `seedfast-tolerates-panics-until`, so that no panic ends
-//! its run before the stored failure.
+//! its run before the stored failure. That of a protocol gets `seedfast-deep-values`.
 
 pub(crate) mod legacy;
 

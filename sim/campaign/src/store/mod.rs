@@ -71,6 +71,7 @@
 
 pub mod bundle;
 mod caught_panics;
+mod deep_values;
 mod excused_panics;
 pub(crate) mod inputs;
 pub(crate) mod machine;

@@ -33,7 +33,7 @@ use crate::run::trial::Trial;
 use crate::run::{execute, variation};
 use crate::store::bundle::{Bundle, legacy, located, plan_hash, unwritable};
 use crate::store::written_plan::{self, WrittenPlan};
-use crate::store::{caught_panics, excused_panics, scenario_files};
+use crate::store::{caught_panics, deep_values, excused_panics, scenario_files};
 use seedfast_sim::{LegacyPlan, Nanos, Plan, Scenario, Schedule};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -318,6 +318,10 @@ impl Regression {
             if let Some(search) = &mut search {
                 caught_panics::tolerate(&mut search.unshrunk.plan);
             }
+        }
+        deep_values::keep_in_regression(&mut plan);
+        if let Some(search) = &mut search {
+            deep_values::keep_in_regression(&mut search.unshrunk.plan);
         }
         // Released builds wrote the regressions of clusters only in the first format.
         excused_panics::tolerate_in_regression(

@@ -51,7 +51,7 @@ use crate::base::identity;
 use crate::base::panics;
 use crate::base::secrets;
 use crate::base::seeds::{self, SeedRange, Seeds, Shard};
-use crate::base::stack::with_large_stack;
+use crate::base::stack::Nesting;
 use crate::base::text::{Console, Paint, shell_path};
 use crate::base::user_error::UserError;
 use crate::commands::replay;
@@ -229,9 +229,9 @@ impl Check {
         }
         let Some(_entry) = self.enter() else { return };
         if let Some(line) = requested_command() {
-            return with_large_stack(|| self.run_command(&line));
+            return Nesting::Ordinary.enter(|| self.run_command(&line));
         }
-        let result = with_large_stack(|| {
+        let result = Nesting::Ordinary.enter(|| {
             EnvironmentSelection::read(|name| std::env::var(name).ok()).and_then(|asked| match asked {
                 EnvironmentSelection::Bundle(path) => self.replay(&path),
                 EnvironmentSelection::Seed(seed) => self.one(seed),
@@ -294,8 +294,11 @@ impl Check {
         let directory = directory(&name);
         // A test reads no unrelated directory, so it skips no file.
         let regressions = campaign.try_regressions(regressions, &directory, &mut drop)?;
-        let state = campaign
-            .proceed_after(&regressions, campaign.start(), &mut |_| {}, &mut |_| ControlFlow::Continue(()));
+        let state = crate::base::identity::with_test_command(command(&name), || {
+            campaign.proceed_after(&regressions, campaign.start(), &mut |_| {}, &mut |_| {
+                ControlFlow::Continue(())
+            })
+        });
         let mut conclusion = Conclusion::of(
             &campaign,
             state.map_err(|stopped| match stopped {
@@ -417,7 +420,7 @@ fn captured<T>(
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let mut console = Console { out: &mut out, err: &mut err, colour: false, live: false };
     panics::prepare();
-    let code = panics::escaping(|| with_large_stack(|| command(&mut console)))
+    let code = panics::escaping(|| Nesting::Ordinary.enter(|| command(&mut console)))
         .map_err(|problem| UserError::new(format!("error: {problem}")))?;
     Ok((code, String::from_utf8_lossy(&[err, out].concat()).into_owned()))
 }

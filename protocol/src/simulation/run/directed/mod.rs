@@ -25,10 +25,12 @@ use crate::simulation::plan::sample_plan;
 use crate::simulation::statements::ProtocolPlanner;
 use crate::simulation::statements::nanos;
 use seedfast_boundary::id::MAX_NODES;
-use seedfast_campaign::{UPGRADE_FROM, judge_directed, name_with_settings, with_old_program};
+use seedfast_campaign::{
+    UPGRADE_FROM, judge_directed, name_with_settings, naming_overflow, with_old_program,
+};
 use seedfast_harness::sampler::{MILLI, SECOND, environment};
 use seedfast_sim::{Fault, LiveRun, Nanos, Network, Plan, PlanKey, Scenario, Timed, Turns, catch_script};
-use seedfast_typed::{TypedService, with_large_stack};
+use seedfast_typed::TypedService;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
@@ -159,13 +161,20 @@ impl<S: TypedService> DirectedTest<S> {
     #[track_caller]
     pub fn run(self, script: impl FnOnce(&mut DirectedCluster<S>)) {
         let verdict = |label: Option<&str>| self.verdict(Box::new(script), label);
-        let verdict = with_large_stack(|| match &self.old_program {
+        let run = || match &self.old_program {
             Some(path) => {
                 with_old_program(path, |label| verdict(Some(label))).map_err(|why| why.to_string())?
             }
             None => verdict(None),
-        });
-        if let Err(report) = verdict {
+        };
+        let definition = &self.protocol.definition;
+        let describe = || {
+            (
+                format!("a directed test of `{}` with seed {}", definition.name, self.seed),
+                "the same test".to_owned(),
+            )
+        };
+        if let Err(report) = naming_overflow(&describe, || definition.nesting.enter(run)) {
             panic!("{report}");
         }
     }

@@ -1,6 +1,7 @@
 //! The surroundings of the user's code in one run: its thread, its randomness, its clocks, its loggers and its panics.
 
 mod caught;
+pub(crate) mod deep;
 pub(crate) mod lines;
 #[cfg_attr(
     not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"), not(miri))),
@@ -49,6 +50,8 @@ impl LibraryHost {
         are_clocks_still: bool,
         scene: impl FnOnce(Rc<Self>) -> Result<T, String>,
     ) -> Result<T, String> {
+        #[cfg(unix)]
+        crate::sys_overflow::name_overflows();
         let thread = SeededThread::start(are_clocks_still)?;
         if thread.is_none() {
             seedfast_campaign::set_unseeded_std(OBSTACLE);

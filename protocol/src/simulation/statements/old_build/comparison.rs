@@ -110,7 +110,7 @@ impl ProtocolPlanner<'_> {
         };
         old.rollback = spec.rollback.as_ref().map(|rule| rule(&old)).unwrap_or_default();
         spec.old = Some(old);
-        let reports = self.survey()?;
+        let reports = self.definition.nesting.enter(|| self.survey())?;
         self.simulation.to_mut().old.as_mut().expect("it was just set").reports = Some(reports);
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::{Bundle, hash_of_text, plan_hash, read_plan};
 use crate::store::written_plan::WrittenPlan;
-use crate::store::{caught_panics, excused_panics};
+use crate::store::{caught_panics, deep_values, excused_panics};
 use seedfast_sim::{LegacyPlan, Plan};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -20,7 +20,7 @@ pub(super) fn parse(text: &str, format: i64) -> Result<Bundle, String> {
     let mut bundle = Bundle::around(Plan::default(), text)?;
     let is_unedited = hash(&bundle.scenario, bundle.seed, &stored).as_ref() == Some(&bundle.plan_hash);
     bundle.plan = stored.into_plan();
-    bundle.tolerate_earlier_panics();
+    bundle.keep_earlier_run();
     if is_unedited {
         bundle.plan_hash =
             plan_hash(&bundle.scenario, bundle.seed, &bundle.plan).map_err(|why| why.to_string())?;
@@ -44,7 +44,7 @@ pub(crate) fn hash(scenario: &str, seed: u64, plan: &LegacyPlan) -> Option<Strin
 pub(crate) fn read_saved<'de, D: Deserializer<'de>>(from: D) -> Result<Bundle, D::Error> {
     let mut bundle = Bundle::deserialize(from)?;
     if bundle.format < super::FORMAT {
-        bundle.tolerate_earlier_panics();
+        bundle.keep_earlier_run();
     }
     Ok(bundle)
 }
@@ -59,7 +59,8 @@ pub(super) fn read_any_plan<'de, D: Deserializer<'de>>(from: D) -> Result<Plan, 
 }
 
 impl Bundle {
-    fn tolerate_earlier_panics(&mut self) {
+    fn keep_earlier_run(&mut self) {
+        deep_values::keep_in_bundle(&mut self.plan);
         if caught_panics::may_have_tolerated(&self.plan, self.verdict.as_ref()) {
             caught_panics::tolerate(&mut self.plan);
         }

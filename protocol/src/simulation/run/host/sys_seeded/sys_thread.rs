@@ -8,7 +8,7 @@ use super::{STATE, SeedingState, is_linked};
 use libc::{c_int, c_void};
 use seedfast_boundary::{Instant, Now, WallTime};
 use seedfast_sim::{CarriedPanic, WALL_EPOCH};
-use seedfast_typed::STACK_BYTES;
+use seedfast_typed::{Nesting, overflow_report, with_overflow_report};
 use std::cell::Cell;
 use std::hash::RandomState;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -149,14 +149,16 @@ impl DedicatedThread {
     fn start(sources: RunSources) -> Result<Self, String> {
         let (work, lent) = channel();
         let (done, results) = channel();
-        let thread = thread::Builder::new().name("seeded run".to_owned()).stack_size(STACK_BYTES);
-        let handle = thread.spawn(move || {
+        let serve = move || {
             sources.install();
             find_hash_keys();
             while let Ok(Some(LentWork(work))) = lent.recv() {
                 let _ = done.send(CarriedPanic::of(work));
             }
-        });
+        };
+        let (nesting, report) = (Nesting::current(), overflow_report());
+        let thread = thread::Builder::new().name("seeded run".to_owned()).stack_size(nesting.stack_bytes());
+        let handle = thread.spawn(move || nesting.adopt(|| with_overflow_report(report, serve)));
         let handle =
             handle.map_err(|why| format!("its thread cannot be started ({why}): use fewer --jobs"))?;
         Ok(DedicatedThread { work, results, handle: Some(handle) })
