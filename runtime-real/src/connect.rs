@@ -41,6 +41,11 @@ async fn connect_to_first(
         };
         match race(&runtime, connect_to(machine, *place), late).await {
             Either::First(Ok(tcp)) => return Ok(SocketStream::new(machine.clone(), tcp, None)),
+            Either::First(Err(why)) if why.kind() == io::ErrorKind::AddrNotAvailable => {
+                last = Error::Other(format!(
+                    "this machine has no address or port from which to reach {address}"
+                ));
+            }
             Either::First(Err(why)) => last = explain(address, &why),
             Either::Second(()) => last = Error::Unreachable(address.to_owned()),
         }
@@ -66,16 +71,22 @@ async fn connect_to(machine: &Rc<Machine>, place: SocketAddr) -> io::Result<Rc<O
 
 pub(crate) fn explain(address: &str, why: &io::Error) -> Error {
     use io::ErrorKind::{
-        AddrInUse, AddrNotAvailable, ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable,
-        PermissionDenied, TimedOut,
+        AddrInUse, AddrNotAvailable, ConnectionRefused, ConnectionReset, HostUnreachable, InvalidInput,
+        NetworkDown, NetworkUnreachable, PermissionDenied, TimedOut,
     };
     let address = address.to_owned();
     match why.kind() {
         ConnectionRefused | ConnectionReset => Error::Refused(address),
         TimedOut | HostUnreachable | NetworkUnreachable => Error::Unreachable(address),
         AddrInUse => Error::InUse(address),
-        AddrNotAvailable => Error::Invalid(format!("{address} is not a local address")),
         PermissionDenied => Error::Denied(address),
+        // ENODEV is for a link-local address whose interface is absent.
+        kind if matches!(kind, AddrNotAvailable | NetworkDown)
+            || why.raw_os_error() == Some(libc::ENODEV) =>
+        {
+            Error::NotFound(format!("the local address {address}"))
+        }
+        InvalidInput => Error::Invalid(format!("{address}: {why}")),
         _ => Error::Other(format!("{address}: {why}")),
     }
 }

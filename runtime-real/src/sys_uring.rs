@@ -91,7 +91,11 @@ fn forbidden(why: &io::Error) -> Error {
                 .into()
         }
         Some(libc::ENOMEM) => {
-            "io_uring may lock no more memory; raise the limit of locked memory (ulimit -l)".into()
+            let why = "io_uring may lock no more memory; raise the limit of locked memory (ulimit -l)";
+            return Error::Exhausted(why.into());
+        }
+        Some(libc::EMFILE | libc::ENFILE | libc::EAGAIN) => {
+            return Error::Exhausted(format!("io_uring could not be set up: {why}"));
         }
         _ => format!("io_uring could not be set up: {why}"),
     };

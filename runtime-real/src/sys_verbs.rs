@@ -193,16 +193,21 @@ functions! {
     ibv_ack_cq_events(Handle, u32);
 }
 
-/// Returns the functions, or why RDMA cannot be used on this machine.
-pub(crate) fn load() -> Result<&'static Verbs, &'static str> {
+/// Returns the functions, if their library is installed.
+pub(crate) fn library() -> Option<&'static Verbs> {
     static LOADED: OnceLock<Option<Verbs>> = OnceLock::new();
     let loaded = LOADED.get_or_init(|| {
         // SAFETY: the name ends with a zero. The library depends on `libibverbs`, so its handle finds those names too.
         let library = unsafe { libc::dlopen(c"librdmacm.so.1".as_ptr(), libc::RTLD_NOW) };
         if library.is_null() { None } else { look_up(library) }
     });
+    loaded.as_ref()
+}
+
+/// Returns the functions, or why RDMA cannot be used on this machine.
+pub(crate) fn load() -> Result<&'static Verbs, &'static str> {
     let verbs =
-        loaded.as_ref().ok_or("RDMA needs the library librdmacm.so.1, which is not installed or too old")?;
+        library().ok_or("RDMA needs the library librdmacm.so.1, which is not installed or too old")?;
     let mut devices = 0;
     // SAFETY: the list is freed once, and not used.
     unsafe {

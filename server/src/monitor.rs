@@ -89,7 +89,8 @@ impl Monitor {
         let monitor = self.clone();
         service.set_spare_check(move || {
             monitor.diagnostics.check_restart()?;
-            monitor.replicas.iter().try_for_each(SharedReplica::check_peers)
+            let silent = monitor.diagnostics.silent_peers();
+            monitor.replicas.iter().try_for_each(|replica| replica.check_peers(silent, monitor.runtime.now()))
         });
         let monitor = self.clone();
         let summary = "Returns the status of this replica as one JSON document.";

@@ -26,18 +26,21 @@ pub(crate) async fn identification(
     own: &mut RealDevice,
     lost: &str,
 ) -> Result<Identification, ExitError> {
-    let journal = read(own, expected, lost).await;
-    let journal =
-        journal.map_err(|why| ExitError::usage(format!("{}: {why}", identity::journal(data).display())))?;
+    let journal = read(own, expected).await.map_err(|why| {
+        let path = identity::journal(data);
+        let at = path.display();
+        match why {
+            // The usual advice is to format the device, after which the replica would vote without its promises.
+            Refusal::Unformatted => ExitError::usage(format!("{at}: the device is empty: {lost}")),
+            Refusal::Unreadable { .. } | Refusal::Device => ExitError::transient(format!("{at}: {why}")),
+            why => ExitError::usage(format!("{at}: {why}")),
+        }
+    })?;
     directory::identification(data, journal)
 }
 
 /// Reads the serial and the origin from the metadata of a journal.
-async fn read(
-    device: &mut RealDevice,
-    expected: &DirectoryIdentity,
-    lost: &str,
-) -> Result<JournalId, String> {
+async fn read(device: &mut RealDevice, expected: &DirectoryIdentity) -> Result<JournalId, Refusal> {
     let geometry = device.geometry();
     let (end, sector) = (geometry.capacity.min(2 * COPY_MAX), u64::from(geometry.alignment.max(512)));
     let (mut bytes, mut bad) =
@@ -49,15 +52,11 @@ async fn read(
         bad.extend(read.is_none().then_some(range));
         bytes.extend(read.unwrap_or_else(|| vec![0; range.length as usize]));
     }
-    let metadata = survey::metadata(&bytes, &bad, &geometry).map_err(|why| match why {
-        // The usual advice is to format the device, after which the replica would vote without its promises.
-        Refusal::Unformatted => format!("the device is empty: {lost}"),
-        why => why.to_string(),
-    })?;
+    let metadata = survey::metadata(&bytes, &bad, &geometry)?;
     // Recovery checks this too, but only after the start has been stored and the peers have received this serial.
     let Identity { cluster, group, node, .. } = metadata.identity;
     if (cluster, node) != (expected.cluster, expected.node) {
-        return Err(Refusal::Foreign { cluster, group, node }.to_string());
+        return Err(Refusal::Foreign { cluster, group, node });
     }
     Ok(JournalId { serial: metadata.identity.serial, origin: metadata.identity.origin })
 }

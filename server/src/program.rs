@@ -9,7 +9,7 @@ use clap::{CommandFactory, FromArgMatches};
 use seedfast_core::machine::{BoxedMachine, Buffered, ChunkedMachine, StateMachine};
 use seedfast_help::UsageText;
 use seedfast_node::recovery;
-use std::io::{self, Write};
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 /// Runs `seedfast-kv` with the arguments of this process.
@@ -44,13 +44,16 @@ pub fn run_chunked<M: ChunkedMachine + 'static>(
 }
 
 fn run_program(machine: &ServedMachine) -> ExitCode {
-    let done = match parse(machine) {
+    let arguments: Vec<OsString> = std::env::args_os().collect();
+    log::choose_format(&arguments);
+    let done = match parse(machine, arguments) {
         Ok(line) => execute(line.command, machine),
+        Err(usage) if usage.is_error => return log::refuse_usage(&usage.text),
         Err(usage) => return usage.print(),
     };
     log::flush();
     done.unwrap_or_else(|error| {
-        let _ = writeln!(io::stderr(), "{}: {}", machine.program(), renamed(&error.to_string(), machine));
+        log::write_error(&format!("{}: {}", machine.program(), renamed(&error.to_string(), machine)));
         error.code()
     })
 }
@@ -60,20 +63,20 @@ fn renamed(text: &str, machine: &ServedMachine) -> String {
     text.replace(&format!("`{STORE_PROGRAM} "), &format!("`{} ", machine.program()))
 }
 
-fn parse(machine: &ServedMachine) -> Result<CommandLine, UsageText> {
+fn parse(machine: &ServedMachine, arguments: Vec<OsString>) -> Result<CommandLine, UsageText> {
     let mut command = CommandLine::command();
     if let Some(name) = machine.name {
         let after = renamed(&command.get_after_help().map(ToString::to_string).unwrap_or_default(), machine);
         command = command.name(name).about("A state machine, replicated by multi-Paxos").after_help(after);
     }
-    let matches = seedfast_help::parse(command, cli::EXAMPLES, std::env::args_os().collect())?;
+    let matches = seedfast_help::parse(command, cli::EXAMPLES, arguments)?;
     Ok(CommandLine::from_arg_matches(&matches)?)
 }
 
 fn execute(command: ServerCommand, machine: &ServedMachine) -> Result<ExitCode, ExitError> {
     let done = match command {
         ServerCommand::Format(options) => format::run(&options, machine),
-        ServerCommand::Serve(options) => serve::run(*options, machine.clone()),
+        ServerCommand::Serve(options) => serve::run(*options, machine.clone()).map_err(ExitError::for_serve),
         ServerCommand::Local(options) => local::run(options, machine.clone()),
         ServerCommand::Leader(command) => remote::move_leader(command),
         ServerCommand::Member(command) => member::run(command),

@@ -97,20 +97,31 @@ pub(crate) fn check_member(
     }
 }
 
-/// Checks that a majority of the voters would run and have a state after a stop. The `stateless` ones trim no log, so
+/// Checks that a majority of the voters would run, respond and have a state after a stop. The `stateless` ones trim no log, so
 /// writes would stall when it is full (I55).
 ///
 /// # Errors
 /// A sentence that names a voter which does not count.
-pub(crate) fn check_peers(voters: PeerSet, running: PeerSet, stateless: PeerSet) -> Result<(), String> {
-    let is_healthy = |voter: &NodeId| running.contains(*voter) && !stateless.contains(*voter);
+pub(crate) fn check_peers(
+    voters: PeerSet,
+    running: PeerSet,
+    silent: PeerSet,
+    stateless: PeerSet,
+) -> Result<(), String> {
+    let is_healthy = |voter: &NodeId| running.contains(*voter) && !silent.or(stateless).contains(*voter);
     if voters.iter().filter(is_healthy).count() > voters.majority() {
         return Ok(());
     }
     let Some(voter) = voters.iter().find(|voter| !is_healthy(voter)) else {
         return Err("there are fewer than three voters, so any stop interrupts writes".into());
     };
-    let state = if running.contains(voter) { "waits for the state of a peer" } else { "is not connected" };
+    let state = if !running.contains(voter) {
+        "is not connected"
+    } else if stateless.contains(voter) {
+        "waits for the state of a peer"
+    } else {
+        "does not respond"
+    };
     Err(format!("replica {} {state}, so stopping another one could stall writes", voter.0))
 }
 
@@ -149,13 +160,29 @@ mod tests {
     #[test]
     fn a_stop_has_to_leave_a_majority_that_runs_and_has_a_state() {
         let check = |voters, running, stateless| {
-            check_peers(PeerSet::first(voters), PeerSet::first(running), PeerSet::first(stateless))
+            check_peers(
+                PeerSet::first(voters),
+                PeerSet::first(running),
+                PeerSet::EMPTY,
+                PeerSet::first(stateless),
+            )
         };
+        let with_silent = |voters, silent| {
+            check_peers(
+                PeerSet::first(voters),
+                PeerSet::first(voters),
+                PeerSet::first(silent),
+                PeerSet::EMPTY,
+            )
+        };
+        assert_eq!(with_silent(5, 1), Ok(()));
         assert_eq!([check(3, 3, 0), check(5, 4, 0), check(5, 5, 1)], [Ok(()), Ok(()), Ok(())]);
         for (result, reason) in [
             (check(3, 2, 0), "replica 2 is not connected"),
             (check(3, 4, 1), "replica 0 waits"),
             (check(5, 4, 1), "replica 0 waits"),
+            (with_silent(3, 1), "replica 0 does not respond"),
+            (with_silent(5, 2), "replica 0 does not respond"),
             (check(2, 2, 0), "fewer than three"),
         ] {
             assert!(result.is_err_and(|why| why.contains(reason)), "{reason}");

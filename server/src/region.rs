@@ -59,9 +59,8 @@ pub(crate) async fn open(
     data: &Path,
     identity: &DirectoryIdentity,
 ) -> Result<RealDevice, ExitError> {
-    let usage = |why: seedfast_core::runtime::Error| ExitError::usage(why.to_string());
     let at = path.unwrap_or(Path::new("")).display();
-    let mut region = runtime.device(&format!("{REGION_PREFIX}{at}")).await.map_err(usage)?;
+    let mut region = runtime.device(&format!("{REGION_PREFIX}{at}")).await.map_err(ExitError::of_runtime)?;
     if path.is_none() {
         return Ok(region);
     }
@@ -93,7 +92,7 @@ pub(crate) async fn open(
     }
     // `run` has synced the directory, so a record that exists is durable.
     if !record.exists() {
-        device::create(record, 1).map_err(usage)?;
+        device::create(record, 1).map_err(ExitError::of_runtime)?;
     }
     Ok(region)
 }

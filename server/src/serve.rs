@@ -157,7 +157,7 @@ async fn node(
     let observations = options.observations.as_ref().map(|path| {
         let file = fs::File::options().append(true).open(path);
         file.map(file_sink)
-            .map_err(|why| ExitError::usage(format!("{} cannot be opened: {why}", path.display())))
+            .map_err(|why| ExitError::of_io(&why, format!("{} cannot be opened: {why}", path.display())))
     });
     assembly.secure.observations = observations.transpose()?;
     let (secure, runtime, stop) =
@@ -305,7 +305,9 @@ async fn node(
     }
     match ended {
         DriveEnd::Stopped => Ok(()),
-        DriveEnd::Halted(why) if monitor.has_begun() => {
+        DriveEnd::Halted(why)
+            if monitor.has_begun() || monitor.replicas.iter().any(SharedReplica::has_device_failed) =>
+        {
             Err(ExitError::halted(format!("{}: {why}", path.display())))
         }
         // The replica did not start: the error concerns its data directory, of which nothing was changed.

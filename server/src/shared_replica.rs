@@ -7,15 +7,14 @@ use crate::roster::{self, Roster};
 use crate::unfinished::GroupProgress;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{ClockStatus, Members, QuarantineCause, Replica, ReplicaProgress, ReplicaStatus};
-use seedfast_core::{Duration, GroupId, Input, Instant, NodeId, Now, Outbox, Process};
+use seedfast_core::{Completion, Duration, GroupId, Input, Instant, NodeId, Now, Outbox, PeerSet, Process};
 use seedfast_kv::server::RespService;
 use seedfast_kv::{Store, withdraw_group};
+use seedfast_node::diagnostics::LONGEST_SILENCE;
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::rc::Rc;
 use tracing::{info, warn};
 
-/// Time without a reply after which a voter counts as not responding. It is longer than the pauses of a busy machine.
-const LONGEST_SILENCE: Duration = Duration::from_secs(2);
 /// How long a quarantine is reported after its end. A repair can take less time than lies between two scrapes of the
 /// metrics, and its cause still needs an operator.
 const QUARANTINE_REPORTED: Duration = Duration::from_secs(60);
@@ -41,6 +40,7 @@ struct ServedReplica {
     /// Number of quarantines that have begun in this run.
     quarantines: Cell<u64>,
     repairs: RefCell<RepairReport>,
+    has_device_failed: Cell<bool>,
 }
 
 impl SharedReplica {
@@ -64,6 +64,7 @@ impl SharedReplica {
             quarantine: Cell::new(None),
             quarantines: Cell::new(0),
             repairs: RefCell::default(),
+            has_device_failed: Cell::new(false),
         }))
     }
 
@@ -111,9 +112,17 @@ impl SharedReplica {
         self.0.epoch.get().is_some()
     }
 
+    /// Whether an operation of the device has failed in this run. It may succeed in the next one.
+    pub(crate) fn has_device_failed(&self) -> bool {
+        self.0.has_device_failed.get()
+    }
+
     /// Runs one turn of the replica.
     pub(crate) fn turn(&self, now: Now, input: Input, out: &mut Outbox) {
         let ends_burst = matches!(input, Input::EndOfBurst);
+        if let Input::Completed { result: Completion::Failed(_), .. } = input {
+            self.0.has_device_failed.set(true);
+        }
         self.0.replica.borrow_mut().turn(now, input, out);
         if ends_burst {
             self.0.now.set(now);
@@ -162,16 +171,20 @@ impl SharedReplica {
         self.0.repairs.borrow_mut()
     }
 
-    /// Checks that a majority would still have a state without one more voter.
+    /// Checks that a majority would still respond and have a state without one more voter.
     ///
     /// # Errors
-    /// Which voters have none.
-    pub(crate) fn check_peers(&self) -> Result<(), String> {
+    /// Which voter does not.
+    pub(crate) fn check_peers(&self, silent: PeerSet, now: Now) -> Result<(), String> {
         let replica = self.get();
         let Some(members) = replica.members() else { return Ok(()) };
         let stateless = replica.stateless_peers();
-        let running = self.0.roster.mesh.connected_peers().with(self.0.service.settings().node);
-        readiness::check_peers(members.voters, running, stateless).map_err(|why| self.labelled(&why))
+        let mesh = &self.0.roster.mesh;
+        let running = mesh.connected_peers().and(mesh.reached_peers()).with(self.0.service.settings().node);
+        // A leader also notices a voter whose transport runs, or is too old to send heartbeats.
+        let ignoring = members.voters.iter().filter(|voter| self.responds(*voter, now) == Some(false));
+        readiness::check_peers(members.voters, running, silent.or(ignoring.collect()), stateless)
+            .map_err(|why| self.labelled(&why))
     }
 
     /// Checks that the replica is not quarantined.

@@ -87,8 +87,10 @@ fn without_a_device(guest: &mut Guest) -> GuestResult<String> {
     // The shell prefers its own `ip` to the one on the path.
     guest.run(&format!("/bin/ip link set dummy0 up && /bin/ip address add {HOST}/24 dev dummy0"))?;
     REPLICAS.into_iter().try_for_each(|replica| guest.format(replica, HOST, ""))?;
-    let (status, output) = guest.shell("kv serve --insecure --data /mnt/1/replica --rdma require")?;
-    require(status == 2 && output.contains("no RDMA device"), || {
+    // The replica waits for a device, until its standard input ends.
+    let serve = "kv serve --insecure --data /mnt/1/replica --rdma require --with-parent";
+    let (status, output) = guest.shell(&format!("sleep 10 | {serve}"))?;
+    require(status == 0 && output.contains("no RDMA device"), || {
         format!("`--rdma require` ends with {status}: {output}")
     })?;
     guest.run("rdma link add rxe0 type rxe netdev dummy0")?;

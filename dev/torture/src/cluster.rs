@@ -388,7 +388,7 @@ impl TortureCluster {
         }
         let log = fs::read_to_string(self.log(index)).unwrap_or_default();
         let last = exit_reason(&log);
-        if status.code() == Some(2) && last.contains("in use") && starts < STARTS {
+        if matches!(status.code(), Some(2 | 3)) && last.contains("in use") && starts < STARTS {
             return Ok(true);
         }
         failed(format!("replica {} exited unexpectedly with {status}: {last}", index + 1))

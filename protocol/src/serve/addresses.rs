@@ -187,7 +187,7 @@ pub(super) fn stored_or(
     match fs::read(&path) {
         Ok(bytes) => book = decode(&bytes).map_err(unusable)?,
         Err(why) if why.kind() == io::ErrorKind::NotFound => {}
-        Err(why) => return Err(unusable(format!("cannot be read: {why}"))),
+        Err(why) => return Err(ExitError::unreadable(&path, &why)),
     }
     let own = book.entries.entry(identity.node).or_default();
     match &identity.joined {

@@ -110,6 +110,11 @@ impl ServeOptions {
         self.flags([flag("admin-password-file", file.as_ref())])
     }
 
+    /// States that the files of credentials are supplied for each start, so that `/stoppable` accepts a missing one.
+    pub fn credentials_from_launcher(self) -> Self {
+        self.flags(["--credentials-from-launcher"])
+    }
+
     /// Lets the node listen beyond loopback without TLS. It still needs passwords and the peers' secret.
     pub fn plain_text(self) -> Self {
         self.flags(["--plain-text"])
@@ -137,6 +142,7 @@ impl<S> Protocol<S> {
 
     /// Starts a node on a thread of its own, as `serve` does, and blocks until it listens and has had its first turn.
     /// A founder of a new cluster has that turn only once all founders have met, and the call does not wait for absent ones.
+    /// It waits for up to a minute for each of its own addresses that does not resolve yet, or is not there yet.
     /// It leaves the arguments, signals, panic hook, allocator, limits and `tracing` subscriber of the process alone.
     ///
     /// # Errors

@@ -62,7 +62,7 @@ impl FixedValues {
         let stored = match fs::read(&path) {
             Ok(bytes) => Self::decode(&bytes),
             Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
-            Err(why) => Err(format!("cannot be read: {why}")),
+            Err(why) => return Err(ExitError::unreadable(&path, &why)),
         };
         let stored = stored.map_err(|why| ExitError::usage(format!("{} {why}", path.display())))?;
         match self.difference(&stored) {

@@ -44,7 +44,7 @@ fn load_founding(identity: &NodeIdentity, data: &Path) -> Result<Option<ClusterL
     let (owner, lineage) = match fs::read(&path) {
         Ok(bytes) => decode(&bytes).map_err(unusable)?,
         Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(why) => return Err(unusable(format!("cannot be read: {why}"))),
+        Err(why) => return Err(ExitError::unreadable(&path, &why)),
     };
     // A backup of 0.1.6 that is unpacked over another directory leaves the file of that one.
     Ok((owner == identity.serial).then_some(lineage))

@@ -37,7 +37,7 @@ const QUERY_PAUSE: Duration = Duration::from_millis(1);
 pub enum NodeError {
     /// An option is wrong, or this machine, the data directory or a peer does not allow it. `serve` exits with 2.
     Refused(String),
-    /// The protocol has halted. `serve` exits with 3.
+    /// The protocol has halted, or a condition that may pass, such as a port in use, has prevented the start. `serve` exits with 3.
     Halted(String),
     /// The protocol has panicked. `serve` exits with 3.
     Panicked(String),
@@ -49,6 +49,7 @@ pub enum NodeError {
 
 impl NodeError {
     pub(super) fn of(error: ExitError) -> Self {
+        let error = error.for_serve();
         if error.is_halt() {
             NodeError::Halted(error.to_string())
         } else {
@@ -119,7 +120,7 @@ impl EmbeddedNode {
                 state.queries.clear();
             });
         });
-        spawned.map_err(|why| NodeError::Refused(format!("the node's thread cannot be started: {why}")))?;
+        spawned.map_err(|why| NodeError::Halted(format!("the node's thread cannot be started: {why}")))?;
         shared.wait(|state| if state.addresses.is_some() { Some(Ok(())) } else { state.outcome.clone() })?;
         Ok(EmbeddedNode(shared))
     }

@@ -269,7 +269,7 @@ impl MonitoringRoutes for ServerHealth {
         self.readiness().map_err(|why| one_line(&why))
     }
 
-    /// The protocol's quorums are unknown here, so no other member may be missing.
+    /// The protocol's quorums are unknown here, so no other member may be missing or silent.
     fn check_stoppable(&self) -> Result<(), String> {
         // A protocol may be unready because its device is full, and only a restart with `grow` ends that.
         if self.hosted.borrow().figures.is_full() {
@@ -279,8 +279,11 @@ impl MonitoringRoutes for ServerHealth {
             self.check_ready()?;
         }
         self.diagnostics.check_restart()?;
-        match self.disconnected_members().iter().next() {
-            Some(NodeId(member)) => Err(format!("node {member} is not connected")),
+        if let Some(NodeId(member)) = self.disconnected_members().iter().next() {
+            return Err(format!("node {member} is not connected"));
+        }
+        match self.members().0.and(self.diagnostics.silent_peers()).iter().next() {
+            Some(NodeId(member)) => Err(format!("node {member} does not respond")),
             None => Ok(()),
         }
     }

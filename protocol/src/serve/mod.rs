@@ -44,7 +44,6 @@ use options::{CallArgs, NodeCommand};
 use seedfast_node::exit_error::ExitError;
 use seedfast_node::{cluster, log, recovery, shell};
 use std::ffi::OsString;
-use std::io::{self, Write};
 use std::process::ExitCode;
 
 /// The command `call`, which is the only one that depends on the protocol's types.
@@ -65,14 +64,16 @@ pub(crate) fn main(
 ) -> ExitCode {
     let program = parser.get_name().to_owned();
     let examples: Vec<&str> = examples.iter().map(String::as_str).collect();
+    log::choose_format(&arguments);
     let matches = seedfast_help::parse(parser, &examples, arguments);
     let done = match matches.and_then(|matches| Ok(NodeCommand::from_arg_matches(&matches)?)) {
         Ok(command) => execute(command, definition, call),
+        Err(usage) if usage.is_error => return log::refuse_usage(&usage.text),
         Err(usage) => return usage.print(),
     };
     log::flush();
     done.unwrap_or_else(|error| {
-        let _ = writeln!(io::stderr(), "{program}: {error}");
+        log::write_error(&format!("{program}: {error}"));
         error.code()
     })
 }

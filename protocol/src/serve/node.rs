@@ -175,7 +175,7 @@ impl ServedNode {
         let count_start = async || {
             let counted = data.clone();
             files.run(move || incarnation::next(&counted)).await.map_err(|why| {
-                ExitError::usage(format!("{}: this start cannot be counted: {why}", data.display()))
+                ExitError::of_io(&why, format!("{}: this start cannot be counted: {why}", data.display()))
             })
         };
         // An admitted node does not wait again before its first turn, so it is announced only once that has run.
@@ -258,7 +258,7 @@ impl ServedNode {
         files.flush(&runtime).await;
         check_accepted()?;
         if let Some(why) = &process.hosted.borrow().refusal {
-            return Err(ExitError::usage(why));
+            return Err(why.clone());
         }
         match ended {
             DriveEnd::Stopped => Ok(()),

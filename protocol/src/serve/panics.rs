@@ -2,9 +2,9 @@
 
 use crate::definition::take_task_panic;
 use seedfast_boundary::{breaks_line, one_line};
+use seedfast_node::log;
 use std::backtrace::Backtrace;
 use std::cell::Cell;
-use std::io::{self, Write};
 use std::panic::{self, AssertUnwindSafe};
 use std::{env, thread};
 
@@ -47,7 +47,7 @@ pub(super) fn install_hook() {
             // The previous hook would print the message as it is.
             match info.payload_as_str().filter(|message| message.contains(breaks_line)).map(one_line) {
                 Some(line) => {
-                    _ = writeln!(io::stderr(), "a thread panicked{place}: {line}\n{}", Backtrace::capture())
+                    log::write_error(&format!("a thread panicked{place}: {line}\n{}", Backtrace::capture()))
                 }
                 None => print(info),
             }

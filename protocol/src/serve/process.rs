@@ -7,6 +7,7 @@ use crate::stack::NodeRoster;
 use crate::stack::readiness::ReportedProgress;
 use crate::types::log_shapes;
 use seedfast_boundary::{HostNote, Input, Now, Outbox, PeerSet, Process, with_notes};
+use seedfast_node::exit_error::ExitError;
 use seedfast_node::file_writer::FileWriter;
 use seedfast_node::security::SecureRuntime;
 use seedfast_runtime::defer_outputs;
@@ -41,7 +42,7 @@ pub(super) struct HostedProcess {
     stored: Option<TypeShapes>,
     pub(super) figures: TurnFigures,
     /// Why the node was stopped before it read its data.
-    pub(super) refusal: Option<String>,
+    pub(super) refusal: Option<ExitError>,
 }
 
 impl HostedProcess {

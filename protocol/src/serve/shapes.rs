@@ -7,6 +7,7 @@ use super::fixed::FixedValues;
 use crate::definition::ProtocolDefinition;
 use crate::types::ADVICE;
 use seedfast_boundary::NodeId;
+use seedfast_node::exit_error::ExitError;
 use seedfast_node::identity::{IdentityFormat, UnusableIdentity, with_checksum};
 use seedfast_node::security::SecureRuntime;
 use seedfast_runtime::check_announcements;
@@ -74,18 +75,19 @@ pub(super) fn check_peers(
 }
 
 /// Checks the types of a log before it reads any value. Returns the stored shapes, if there are any.
-pub(super) fn check_stored(data: &Path, current: &TypeShapes) -> Result<Option<TypeShapes>, String> {
+pub(super) fn check_stored(data: &Path, current: &TypeShapes) -> Result<Option<TypeShapes>, ExitError> {
     let path = data.join(FILE);
     let stored = match fs::read(&path) {
-        Ok(bytes) => decode(&bytes).map_err(|why| format!("{} {why}", path.display()))?,
+        Ok(bytes) => decode(&bytes).map_err(|why| ExitError::usage(format!("{} {why}", path.display())))?,
         Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(why) => return Err(format!("{} cannot be read: {why}", path.display())),
+        Err(why) => return Err(ExitError::unreadable(&path, &why)),
     };
     match current.compare(&stored) {
         Ok(_) => Ok(Some(stored)),
-        Err(difference) => {
-            Err(format!("{} was written with other types ({difference}): {ADVICE}", data.display()))
-        }
+        Err(difference) => Err(ExitError::usage(format!(
+            "{} was written with other types ({difference}): {ADVICE}",
+            data.display()
+        ))),
     }
 }
 

@@ -7,7 +7,7 @@ use crate::cluster::{ClusterMember, HostPort};
 use crate::diagnostics::{BoundPort, NodeDiagnostics};
 use crate::exit_error::ExitError;
 use crate::file_writer::FileWriter;
-use crate::listeners::{self, RESERVED, Visit, accept_all};
+use crate::listeners::{RESERVED, Visit, accept_all, listen_when_possible};
 use crate::log::LogOptions;
 use crate::persistence::PersistenceFlags;
 use crate::record::{self, RecordOptions};
@@ -19,8 +19,8 @@ use crate::shutdown;
 use seedfast_boundary::{ClusterId, Duration};
 use seedfast_runtime::runtime::drive::Stop;
 use seedfast_runtime::runtime::race::{Either, race};
-use seedfast_runtime::runtime::{Listener, Membership, Runtime, Task};
-use seedfast_runtime::transport::{Identification, Mesh};
+use seedfast_runtime::runtime::{Error, Listener, Membership, Runtime, Task};
+use seedfast_runtime::transport::{Identification, Limits, Mesh};
 use seedfast_runtime::{MonitoringRoutes, serve_monitoring};
 use seedfast_runtime_real::{RealRuntime, RealTask, keep_freed_memory, open_more_files};
 use std::cell::Cell;
@@ -31,6 +31,10 @@ use tracing::info;
 
 /// Maximum duration of an HTTP request for monitoring.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time for which the node of an application waits for an address. Its caller has no handle yet to stop it with.
+const EMBEDDED_PATIENCE: Duration = Duration::from_secs(60);
+/// The time after which a node that does not listen yet begins to handle requests for its shutdown.
+const USUAL_LISTEN_TIME: Duration = Duration::from_millis(200);
 
 // The flags that every `serve` has. A doc comment here could replace the description of the command.
 #[derive(clap::Args, Clone)]
@@ -102,7 +106,10 @@ pub struct ServerAssembly {
     /// The writer of the files in the data directory.
     pub files: FileWriter,
     flags: ServerFlags,
-    owner: ProcessOwner,
+    /// Completes when the owner requests the shutdown.
+    requested: Pin<Box<dyn Future<Output = ()>>>,
+    /// Maximum time to wait for the address of a port.
+    patience: Option<Duration>,
     gate: ClientGate,
     client_ports: Vec<BoundPort>,
     accepting: Vec<RealTask>,
@@ -126,6 +133,10 @@ pub fn run<F: Future<Output = Result<(), ExitError>>>(
         }
         let (credentials, rdma) = (flags.security.watch()?, flags.rdma.available()?);
         let gate = ClientGate::start(&real, &credentials);
+        let (requested, patience): (Pin<Box<dyn Future<Output = ()>>>, _) = match owner {
+            ProcessOwner::Server => (Box::pin(shutdown::requested(real.clone(), flags.with_parent)), None),
+            ProcessOwner::Application(requested) => (requested, Some(EMBEDDED_PATIENCE)),
+        };
         let secure = SecureRuntime { real, credentials, rdma, observations: None };
         let next = Rc::new(Cell::new(AfterRun::Nothing));
         let (stop, client_ports, accepting, monitoring) = Default::default();
@@ -134,22 +145,56 @@ pub fn run<F: Future<Output = Result<(), ExitError>>>(
             stop,
             files: FileWriter::start(),
             flags,
-            owner,
+            requested,
+            patience,
             gate,
             client_ports,
             accepting,
             monitoring,
             next: next.clone(),
         };
-        main(server).await.map(|()| next.get())
+        match main(server).await {
+            Err(error) if !error.is_stop() => Err(error),
+            _ => Ok(next.get()),
+        }
     };
-    seedfast_runtime_real::run(options, assemble).map_err(|why| ExitError::usage(why.to_string()))?
+    seedfast_runtime_real::run(options, assemble).map_err(ExitError::of_runtime)?
 }
 
 impl ServerAssembly {
+    /// Opens a port as soon as its address is there, unless the shutdown is requested first.
+    async fn open<T, F: Future<Output = Result<T, Error>>>(
+        &mut self,
+        whom: &str,
+        address: &str,
+        open: impl FnMut() -> F,
+    ) -> Result<T, ExitError> {
+        let (runtime, requested) = (&self.secure.real, &mut self.requested);
+        let stopped = async {
+            // Until then signals keep their default action, which also ends a start that hangs later, on its disk.
+            runtime.sleep(runtime.now().monotonic + USUAL_LISTEN_TIME).await;
+            requested.await;
+        };
+        match race(runtime, listen_when_possible(runtime, whom, address, self.patience, open), stopped).await
+        {
+            Either::First(opened) => opened,
+            Either::Second(()) => Err(ExitError::stopped()),
+        }
+    }
+
+    async fn listen_for(
+        &mut self,
+        audience: Audience,
+        whom: &str,
+        address: &HostPort,
+    ) -> Result<SecureListener, ExitError> {
+        let (secure, address) = (self.secure.clone(), address.to_string());
+        self.open(whom, &address, || secure.listen_for(audience, &address)).await
+    }
+
     /// Opens a port for clients, before [`open_ports`](Self::open_ports). `whom` names them in errors.
     pub async fn listen(&mut self, whom: &str, address: &HostPort) -> Result<SecureListener, ExitError> {
-        let listener = listeners::listen(&self.secure, Audience::Clients, whom, address).await?;
+        let listener = self.listen_for(Audience::Clients, whom, address).await?;
         self.client_ports.push(BoundPort { requested: address.clone(), bound: listener.address() });
         Ok(listener)
     }
@@ -163,17 +208,19 @@ impl ServerAssembly {
         members: &[ClusterMember],
         identification: Identification,
     ) -> Result<Mesh<SecureRuntime>, ExitError> {
-        let ServerAssembly { secure, flags, monitoring, .. } = self;
+        let (secure, flags) = (self.secure.clone(), self.flags.clone());
         if let Some(address) = &flags.metrics {
-            *monitoring =
-                Some(listeners::listen(secure, Audience::Monitoring, "monitoring clients", address).await?);
+            self.monitoring =
+                Some(self.listen_for(Audience::Monitoring, "monitoring clients", address).await?);
         }
         let own = flags.listen_peers.as_ref().unwrap_or(&me.peers);
         let place = |peer: &ClusterMember| {
             (peer.node, if peer.node == me.node { own } else { &peer.peers }.to_string())
         };
         let membership = Membership { cluster, me: me.node, members: members.iter().map(place).collect() };
-        let mesh = listeners::open_mesh(secure, membership, identification, &own.to_string()).await?;
+        let open =
+            || Mesh::open_identified(&secure, membership.clone(), Limits::DEFAULT, identification.clone());
+        let mesh = self.open("the other replicas", &own.to_string(), open).await?;
         flags.security.check(Audience::Peers, mesh.address())?;
         self.client_ports.iter().try_for_each(|port| flags.security.check(Audience::Clients, &port.bound))?;
         Ok(mesh)
@@ -194,6 +241,7 @@ impl ServerAssembly {
             &me.peers.host,
             peer_port,
             self.client_ports.clone(),
+            self.flags.metrics.as_ref(),
             data,
         )
     }
@@ -232,13 +280,9 @@ impl ServerAssembly {
     /// finish for a bounded time, and stops the loop. Nothing has to be saved, because acknowledged writes are durable.
     pub fn supervise(self, clients: Rc<impl ServedClients>, renewal: impl Future<Output = ()> + 'static) {
         let runtime = self.secure.real.clone();
-        let requested = match self.owner {
-            ProcessOwner::Server => Box::pin(shutdown::requested(runtime.clone(), self.flags.with_parent)),
-            ProcessOwner::Application(requested) => requested,
-        };
         self.secure.spawn(async move {
             // The owner checks for requests that arrive from now on before it begins the next run.
-            if let Either::Second(()) = race(&runtime, requested, renewal).await {
+            if let Either::Second(()) = race(&runtime, self.requested, renewal).await {
                 info!(clients = clients.connected(), "restarting to begin a new recording");
                 self.next.set(AfterRun::Restart);
             }

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
 /// A value that threads share.
 #[derive(Default)]
@@ -40,6 +41,13 @@ impl<T> AwaitedValue<T> {
                 None => value = self.changed.wait(value).unwrap_or_else(PoisonError::into_inner),
             }
         }
+    }
+
+    /// Like [`wait`](Self::wait), for at most `timeout`.
+    pub fn wait_timeout<R>(&self, timeout: Duration, check: impl Fn(&T) -> Option<R>) -> Option<R> {
+        let waited =
+            self.changed.wait_timeout_while(lock(&self.value), timeout, |value| check(value).is_none());
+        check(&waited.unwrap_or_else(PoisonError::into_inner).0)
     }
 
     /// Completes once `check` returns a result.

@@ -6,7 +6,7 @@ use crate::security::{Audience, SecureRuntime};
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet, one_line};
 use seedfast_runtime::runtime::{Error, Runtime};
 use seedfast_runtime::transport::{MeshView, Refused};
-use seedfast_runtime::{DialFailure, conflicts, last_dial};
+use seedfast_runtime::{DialFailure, conflicts, last_dial, send_heartbeats, silent_peers};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -18,6 +18,10 @@ use tracing::warn;
 const GRACE: Duration = Duration::from_secs(3);
 /// Minimum interval between two warnings about one peer, whose attempts may fail in alternating ways.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// Minimum interval between two heartbeats to a peer.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
+/// The time without any frame after which a peer counts as not responding. It is longer than the pauses of a busy machine.
+pub const LONGEST_SILENCE: Duration = Duration::from_secs(2);
 /// The time in seconds that a shutdown may take, for which the peers' certificate has to remain valid.
 const RESTART_SECONDS: u64 = 5;
 /// The cause of which each server logs its own explanation.
@@ -68,6 +72,7 @@ pub struct NodeDiagnostics {
     client_ports: Vec<BoundPort>,
     probe: RestartProbe,
     started: Instant,
+    next_heartbeat: Cell<Instant>,
     members: Cell<PeerSet>,
     /// The peers that have connected to this node since its start.
     arrived: Cell<PeerSet>,
@@ -82,9 +87,11 @@ impl NodeDiagnostics {
         host: &str,
         peer_port: BoundPort,
         client_ports: Vec<BoundPort>,
+        metrics: Option<&HostPort>,
         data: &Path,
     ) -> Self {
-        let addresses = client_ports.iter().chain([&peer_port]).map(|port| port.requested.clone()).collect();
+        let addresses = client_ports.iter().chain([&peer_port]).map(|port| &port.requested);
+        let addresses = addresses.chain(metrics).cloned().collect();
         NodeDiagnostics {
             secure: secure.clone(),
             mesh,
@@ -93,6 +100,7 @@ impl NodeDiagnostics {
             client_ports,
             probe: RestartProbe::start(data, addresses),
             started: secure.now().monotonic,
+            next_heartbeat: Cell::default(),
             members: Cell::default(),
             arrived: Cell::default(),
             outages: RefCell::default(),
@@ -100,9 +108,13 @@ impl NodeDiagnostics {
         }
     }
 
-    /// Takes the present members, and logs what is new. It has to be called several times a second.
+    /// Takes the present members, sends heartbeats, and logs what is new. It has to be called several times a second.
     pub fn update(&self, members: PeerSet) {
         let now = self.secure.now().monotonic;
+        if now >= self.next_heartbeat.get() {
+            self.next_heartbeat.set(now + HEARTBEAT_INTERVAL);
+            send_heartbeats(&self.mesh);
+        }
         self.members.set(members);
         self.arrived.update(|arrived| arrived.or(self.mesh.connected_peers()));
         let warnings = self.warnings();
@@ -119,6 +131,11 @@ impl NodeDiagnostics {
                 *outage = PeerOutage { due: now + WARNING_INTERVAL, logged: Some(cause) };
             }
         }
+    }
+
+    /// Returns the peers that have sent nothing lately, although their connections may be open.
+    pub fn silent_peers(&self) -> PeerSet {
+        silent_peers(&self.mesh, LONGEST_SILENCE)
     }
 
     /// Returns the members to which the last attempt to connect has failed.
@@ -158,7 +175,9 @@ impl NodeDiagnostics {
         let restarted = unix_seconds() + RESTART_SECONDS;
         let certificates = self.secure.credentials.certificates();
         match certificates.iter().find(|dates| dates.audience == Audience::Peers) {
-            Some(dates) if dates.not_after < restarted => {
+            Some(dates)
+                if dates.not_after < restarted && !self.secure.credentials.is_missing(&dates.file) =>
+            {
                 let file = one_line(&dates.file.to_string_lossy());
                 Err(format!("a restart would fail: replace the expired certificate {file}"))
             }

@@ -236,12 +236,12 @@ fn create_registry(data: &Path) -> Result<(), ExitError> {
     // A crash while the file was created can leave it too short. No serial was recorded in it then.
     if fs::metadata(&path).is_ok_and(|found| found.is_file() && found.len() < REGISTRY) {
         fs::remove_file(&path).map_err(|why| {
-            ExitError::usage(format!("{} is incomplete and cannot be removed: {why}", path.display()))
+            ExitError::of_io(&why, format!("{} is incomplete and cannot be removed: {why}", path.display()))
         })?;
     }
     match device::create(path, REGISTRY) {
         Ok(()) | Err(Error::InUse(_)) => Ok(()),
-        Err(why) => Err(ExitError::usage(why.to_string())),
+        Err(why) => Err(ExitError::of_runtime(why)),
     }
 }
 
@@ -257,7 +257,7 @@ pub fn sync(data: &Path) -> Result<(), ExitError> {
     // the next `format` would erase votes.
     fs::File::open(data)
         .and_then(|directory| directory.sync_all())
-        .map_err(|why| ExitError::usage(format!("{} cannot be synced: {why}", data.display())))
+        .map_err(|why| ExitError::of_io(&why, format!("{} cannot be synced: {why}", data.display())))
 }
 
 /// Checks that the journal has at least, or exactly, the length with which it was formatted. `lost` is the advice if not.
@@ -266,7 +266,7 @@ pub fn check_length(data: &Path, formatted: u64, is_exact: bool, lost: &str) -> 
     let at = path.display();
     let length = fs::metadata(&path).map(|found| found.len());
     match length {
-        Err(why) => Err(ExitError::usage(format!("{at} cannot be opened ({why}): {lost}"))),
+        Err(why) => Err(ExitError::of_io(&why, format!("{at} cannot be opened ({why}): {lost}"))),
         Ok(length) if length < formatted || (is_exact && length > formatted) => Err(ExitError::usage(
             format!("{at} has {length} bytes and was formatted with {formatted}: {lost}"),
         )),
@@ -300,11 +300,11 @@ pub async fn open_journal(
     let name = media.device(data);
     let device = listeners::retry_while_in_use(runtime, || runtime.device(&name)).await;
     device.map_err(|why| match why {
-        Error::InUse(_) => ExitError::usage(format!(
+        Error::InUse(_) => ExitError::transient(format!(
             "{} is in use by another process: each replica needs its own data directory; stop that process first",
             data.display()
         )),
-        why => ExitError::usage(why.to_string()),
+        why => ExitError::of_runtime(why),
     })
 }
 

@@ -69,7 +69,7 @@ impl RecordFile {
         let unusable = |why: String| ExitError::usage(format!("{} {why}", path.display()));
         let bytes = match fs::read(&path) {
             Err(why) if why.kind() == io::ErrorKind::NotFound => Vec::new(),
-            bytes => bytes.map_err(|why| unusable(format!("cannot be read: {why}")))?,
+            bytes => bytes.map_err(|why| ExitError::unreadable(&path, &why))?,
         };
         let mut whole = Vec::new();
         let mut damaged = 0;

@@ -109,7 +109,7 @@ pub fn read<T>(
     let at = path.display();
     let text = fs::read(&path).map_err(|why| match why.kind() {
         io::ErrorKind::NotFound => absent(directory, advice),
-        _ => ExitError::usage(format!("{at} cannot be read: {why}")),
+        _ => ExitError::unreadable(&path, &why),
     })?;
     parse(&text).map_err(|why| ExitError::usage(format!("{at} {why}")))
 }
@@ -122,7 +122,7 @@ fn absent(directory: &Path, advice: &MissingIdentityAdvice<'_>) -> ExitError {
         Err(why) if why.kind() == io::ErrorKind::NotFound => {
             format!("{at} does not exist: {create}")
         }
-        Err(why) => format!("{at} cannot be read: {why}"),
+        Err(why) => return ExitError::unreadable(directory, &why),
         Ok(true) => format!("{at} is empty: {create}"),
         Ok(false) if directory.join(UNFINISHED).exists() => {
             format!("{at} is incomplete, because {creators} was interrupted: run that command again")

@@ -1,11 +1,10 @@
 //! Listeners for peers and clients.
 
-use crate::cluster::HostPort;
 use crate::exit_error::ExitError;
-use crate::security::{Audience, SecureListener, SecureRuntime, SecureStream};
+use crate::security::{SecureListener, SecureStream};
 use seedfast_boundary::{Duration, Instant};
-use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept};
-use seedfast_runtime::transport::{Identification, Limits, Mesh, MeshCounters, Refused};
+use seedfast_runtime::runtime::{Error, Runtime, Stream, accept};
+use seedfast_runtime::transport::{MeshCounters, Refused};
 use seedfast_runtime_real::{RealRuntime, RealTask, open_files_limit};
 use std::pin::Pin;
 use tracing::{debug, warn};
@@ -15,45 +14,63 @@ pub use seedfast_runtime::{resident_limits, transport_counters};
 /// Maximum time to wait for a resource in use, then the interval between attempts.
 const RELEASE: Duration = Duration::from_secs(2);
 const GLANCE: Duration = Duration::from_millis(10);
+/// Delay before the next attempt to listen at an address that is not there yet.
+const LISTEN_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Delay before the next accept after a failed one.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Number of file descriptors that clients leave free, so that this replica can always reconnect to its peers and
 /// respond to monitoring.
 pub const RESERVED: u64 = 64;
-/// Minimum interval between two warnings that clients were disconnected for lack of file descriptors.
+/// Minimum interval between two warnings that an address is missing, or that file descriptors are.
 const WARNINGS: Duration = Duration::from_secs(10);
 
 /// The task of one connection.
 pub type Visit = Pin<Box<dyn Future<Output = ()>>>;
 
-/// Listens at `address`. `whom` names the expected clients in error messages.
+/// Calls `open` until it listens at `address`, and logs why it has to wait. At boot, a name may not resolve yet, and the
+/// address or its RDMA device may not be there yet. `whom` names the expected clients.
 ///
 /// # Errors
-/// The address cannot be used.
-pub async fn listen(
-    runtime: &SecureRuntime,
-    audience: Audience,
+/// The address cannot be used, or is still missing after `patience`.
+pub(crate) async fn listen_when_possible<T, F: Future<Output = Result<T, Error>>>(
+    runtime: &RealRuntime,
     whom: &str,
-    address: &HostPort,
-) -> Result<SecureListener, ExitError> {
-    let address = address.to_string();
-    let listener = retry_while_in_use(&runtime.real, || runtime.listen_for(audience, &address)).await;
-    listener.map_err(|why| listen_error(whom, &address, &why))
-}
-
-/// Listens for peers at `own`, this node's address in `membership`, and begins to connect to them.
-pub async fn open_mesh(
-    runtime: &SecureRuntime,
-    membership: Membership,
-    identification: Identification,
-    own: &str,
-) -> Result<Mesh<SecureRuntime>, ExitError> {
-    let open = || Mesh::open_identified(runtime, membership.clone(), Limits::DEFAULT, identification.clone());
-    retry_while_in_use(&runtime.real, open).await.map_err(|why| match why {
-        // This error concerns the recorded serials of the peers, not the address.
-        Error::Invalid(what) => ExitError::usage(what),
-        why => listen_error("the other replicas", own, &why),
-    })
+    address: &str,
+    patience: Option<Duration>,
+    mut open: impl FnMut() -> F,
+) -> Result<T, ExitError> {
+    let began = runtime.now().monotonic;
+    let mut next_warning = began + LISTEN_RETRY_DELAY.times(2);
+    let failure = format!("cannot listen for {whom} at {address}");
+    loop {
+        let cause = match retry_while_in_use(runtime, &mut open).await {
+            Ok(listener) => return Ok(listener),
+            Err(Error::Unreachable(what)) => {
+                format!("this machine cannot resolve {what}: check the name, DNS and /etc/hosts")
+            }
+            Err(why @ (Error::NotFound(_) | Error::Unsupported(_))) => {
+                format!("{why}: check the address, and the interfaces of this machine")
+            }
+            Err(Error::InUse(_)) => {
+                return Err(ExitError::transient(format!(
+                    "{failure}: the address is in use by another process; end that one, or name another address"
+                )));
+            }
+            // Its sentence names what is invalid, which may also be the recorded serials of the peers.
+            Err(Error::Invalid(what)) => return Err(ExitError::usage(what)),
+            Err(why @ Error::Denied(_)) => return Err(ExitError::usage(format!("{failure}: {why}"))),
+            Err(why) => return Err(ExitError::transient(format!("{failure}: {why}"))),
+        };
+        let now = runtime.now().monotonic;
+        if patience.is_some_and(|patience| now >= began + patience) {
+            return Err(ExitError::transient(format!("{failure}: {cause}")));
+        }
+        if now >= next_warning {
+            next_warning = now + WARNINGS;
+            warn!("{failure} yet, and keeps trying: {cause}");
+        }
+        runtime.sleep(now + LISTEN_RETRY_DELAY).await;
+    }
 }
 
 /// Retries `attempt` while its resource is in use. A killed process holds its addresses and files until the kernel has
@@ -82,17 +99,6 @@ pub fn probe(address: &str) -> std::io::Result<()> {
         std::thread::sleep(std::time::Duration::from_nanos(GLANCE.as_nanos()));
     }
     std::net::TcpListener::bind(address).map(drop)
-}
-
-/// Returns the error for an address at which the process cannot listen.
-fn listen_error(whom: &str, address: &str, why: &Error) -> ExitError {
-    ExitError::usage(match why {
-        Error::InUse(_) => format!(
-            "cannot listen for {whom} at {address}: the address is in use by another process; end that one, or name \
-             another address"
-        ),
-        why => format!("cannot listen for {whom} at {address}: {why}"),
-    })
 }
 
 /// Returns the number of file descriptors below the `reserved` ones.
@@ -176,5 +182,33 @@ impl LoggedRefusals {
         }
         self.recent.push((why, now));
         Some(why)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedfast_runtime_real::{Options, run};
+    use std::future::ready;
+    use std::process::ExitCode;
+
+    /// Returns the exit code of a node whose first attempt to listen fails, and whose second one would succeed.
+    fn exit_code(first: Error, patience: Option<Duration>) -> ExitCode {
+        let listened = run(Options::new(), move |runtime| async move {
+            let mut failure = Some(first);
+            let open = || ready(failure.take().map_or(Ok(()), Err));
+            listen_when_possible(&runtime, "clients", "host:1", patience, open).await
+        });
+        listened.unwrap().map_or_else(|error| error.for_serve().code(), |()| ExitCode::SUCCESS)
+    }
+
+    #[test]
+    fn only_what_no_restart_cures_has_code_2() {
+        for missing in [Error::Unreachable, Error::NotFound, Error::Unsupported] {
+            assert_eq!(exit_code(missing(String::new()), None), ExitCode::SUCCESS);
+            assert_eq!(exit_code(missing(String::new()), Some(Duration::ZERO)), 3.into());
+        }
+        assert_eq!(exit_code(Error::Exhausted(String::new()), None), 3.into());
+        assert_eq!(exit_code(Error::Denied(String::new()), None), 2.into());
     }
 }

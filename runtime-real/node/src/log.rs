@@ -4,16 +4,20 @@
 //!
 //! A thread of its own writes the lines. Writing to standard error blocks while a terminal is stopped or a log
 //! collector hangs, and the replica's only thread must continue: otherwise its peers would elect another leader, and
-//! log that to the same place.
+//! log that to the same place. Only the last words of a process or a thread are written directly, by [`write_error`].
 
 use clap::{Args, ValueEnum};
 use seedfast_boundary::{breaks_line, one_line};
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::ffi::OsString;
 use std::io::{self, Write};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
-use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+use std::{panic, thread};
+use tracing::Level;
 use tracing::level_filters::LevelFilter;
 
 /// Maximum number of lines that wait to be written; further ones are dropped and counted.
@@ -22,6 +26,8 @@ const MOST_WAITING: usize = 1024;
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The queue of the thread that writes, once it runs.
 static LINES: OnceLock<LogQueue> = OnceLock::new();
+/// Whether the command line asks for JSON.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
 
 /// The options for log messages.
 #[derive(Args, Clone, Copy)]
@@ -56,6 +62,51 @@ pub enum LogFormat {
 /// Returns the name of a level or a format on the command line.
 pub fn word(value: impl ValueEnum) -> String {
     value.to_possible_value().expect("no value is skipped").get_name().to_owned()
+}
+
+/// Makes errors and panics appear as JSON if the arguments ask for that. It looks at the words themselves, so that this
+/// includes the error of a command line that cannot be parsed.
+pub fn choose_format(arguments: &[OsString]) {
+    let is_json = arguments.iter().any(|word| word == "--log-format=json")
+        || arguments.array_windows().any(|[flag, value]| flag == "--log-format" && value == "json");
+    if !is_json {
+        return;
+    }
+    IS_JSON.store(true, Ordering::Relaxed);
+    panic::set_hook(Box::new(|info| {
+        let backtrace = Backtrace::capture();
+        let mut text = format!("thread '{}' {info}", thread::current().name().unwrap_or("<unnamed>"));
+        if backtrace.status() == BacktraceStatus::Captured {
+            text += &format!("\n{backtrace}");
+        }
+        write_error(&text);
+    }));
+}
+
+/// Writes an error to standard error after the queued lines, whatever the log's level is.
+pub fn write_error(text: &str) {
+    flush();
+    let format = if IS_JSON.load(Ordering::Relaxed) { LogFormat::Json } else { LogFormat::Text };
+    let _ = io::stderr().write_all(own_line(Level::ERROR, text, format).as_bytes());
+}
+
+/// Reports a wrong command line, and returns its exit code.
+pub fn refuse_usage(text: &str) -> ExitCode {
+    write_error(text.trim_end());
+    ExitCode::from(2)
+}
+
+/// Formats a message that does not pass through the subscriber. In JSON it has the same fields as the others.
+fn own_line(level: Level, text: &str, format: LogFormat) -> String {
+    if format == LogFormat::Text {
+        return format!("{text}\n");
+    }
+    let timestamp = humantime::format_rfc3339_micros(SystemTime::now().max(SystemTime::UNIX_EPOCH));
+    let message = serde_json::Value::from(text);
+    escaped(
+        format!(r#"{{"timestamp":"{timestamp}","level":"{level}","message":{message}}}"#).as_bytes(),
+        format,
+    )
 }
 
 impl LogOptions {
@@ -130,10 +181,9 @@ fn write(mut into: impl Write, format: LogFormat, items: &Receiver<LogTask>, dro
         }
         let lost = dropped.swap(0, Ordering::Relaxed);
         if lost > 0 {
-            let _ = writeln!(
-                into,
-                "{lost} log messages were dropped, because standard error did not accept them"
-            );
+            let text =
+                format!("{lost} log messages were dropped, because standard error did not accept them");
+            let _ = into.write_all(own_line(Level::WARN, &text, format).as_bytes());
         }
     }
 }
@@ -177,5 +227,17 @@ mod tests {
         let mut text = String::new();
         reader.read_to_string(&mut text).expect("text");
         assert!(text.contains(" log messages were dropped"), "the loss is reported");
+    }
+
+    #[test]
+    fn a_log_in_json_reports_dropped_lines_in_json() {
+        let (queue, tasks) = sync_channel(1);
+        queue.send(LogTask::Line(b"{}\n".into())).unwrap();
+        drop(queue);
+        let mut bytes = Vec::new();
+        write(&mut bytes, LogFormat::Json, &tasks, &AtomicU64::new(7));
+        let report: serde_json::Value = serde_json::from_slice(bytes.strip_prefix(b"{}\n").unwrap()).unwrap();
+        assert_eq!(report["level"], "WARN");
+        assert!(report["message"].as_str().unwrap().starts_with("7 log messages were dropped"));
     }
 }

@@ -69,6 +69,11 @@ pub fn check_rdma() -> Result<(), Error> {
     verbs().map(drop)
 }
 
+/// Whether the library for RDMA is installed. A device may still be missing, and appear later.
+pub fn has_rdma_library() -> bool {
+    sys_verbs::library().is_some()
+}
+
 fn verbs() -> Result<&'static Verbs, Error> {
     sys_verbs::load().map_err(|why| Error::Unsupported(why.into()))
 }

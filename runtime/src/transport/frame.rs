@@ -112,7 +112,7 @@ pub struct Decoder {
     have: usize,
     open: Option<(TransportHeader, BufferMut)>,
     refused: Option<Refused>,
-    /// The position in the last header.
+    /// The highest position in a header so far.
     pub(super) position: u64,
 }
 
@@ -149,7 +149,7 @@ impl Decoder {
                     let header = self.seal.open(&self.header, self.limit).map_err(|why| self.refuse(why))?;
                     let mut frame = pool.take();
                     frame.reserve(header.length as usize);
-                    self.position = header.position;
+                    self.position = self.position.max(header.position);
                     self.open = Some((header, frame));
                 }
                 continue;

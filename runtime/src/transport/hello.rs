@@ -8,7 +8,7 @@
 //! still report this. No group is named, because one connection carries all of them.
 //!
 //! Since version 2, [`Journals`](super::Journals) follow immediately in both directions. Version 3 has the same bytes.
-//! Version 4 adds claims (`mesh::claims`), and version 5 their confirmation and the positions in headers.
+//! Version 4 adds claims (`mesh::claims`), and version 5 their confirmation, the positions in headers, and heartbeats.
 
 use super::Refused;
 use crate::checksum::xxh3_64_with_seed;

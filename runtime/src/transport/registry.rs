@@ -127,12 +127,16 @@ impl<D: Device> Registry<D> {
         registry.completed(op).await;
         let mut newest: PeerJournals = [None; MAX_NODES];
         let mut damaged = 0;
+        let mut has_read_failed = false;
         for at in [0, COPY] {
             let op = registry.next();
             registry.device.read(op, Range { at, length: COPY });
             let found = match registry.completed(op).await {
                 Completion::Data(bytes) => decode(cluster, &bytes),
-                _ => RegistryCopy::Damaged,
+                _ => {
+                    has_read_failed = true;
+                    RegistryCopy::Damaged
+                }
             };
             match found {
                 RegistryCopy::Whole { generation, recorded } if generation > registry.generation => {
@@ -144,7 +148,9 @@ impl<D: Device> Registry<D> {
         }
         // A crash can tear only the copy that was being written.
         if damaged == 2 {
-            return Err(Error::Invalid(
+            // A read may succeed at the next start.
+            let error = if has_read_failed { Error::Other } else { Error::Invalid };
+            return Err(error(
                 "the record of the peers' journals is damaged, or belongs to another cluster: remove it if no other \
                  replica has lost its data directory; it is rebuilt when the peers connect"
                     .into(),

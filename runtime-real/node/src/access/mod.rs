@@ -2,6 +2,7 @@
 //! files with passwords, secrets, certificates and keys.
 
 mod cipher;
+mod lookup;
 mod passwords;
 #[cfg(feature = "tls")]
 mod pem;
@@ -11,12 +12,15 @@ mod tls;
 mod uninterrupted;
 
 pub use cipher::ClientCipher;
+pub use lookup::NameLookup;
 pub(crate) use passwords::PasswordFile;
 pub use passwords::read_passwords;
-pub(crate) use text::read_bytes;
+#[cfg(feature = "tls")]
+pub(crate) use pem::{parse_authorities, parse_certificates, parse_key};
+pub(crate) use text::CredentialFile;
 #[cfg(feature = "tls")]
 pub use {
-    pem::{read_authorities, read_certificates, read_key},
+    pem::{read_authorities, read_certificates},
     tls::{client_of, provider, trusting},
 };
 
@@ -24,7 +28,7 @@ use crate::security::SecureStream;
 use seedfast_runtime::runtime::Stream;
 use seedfast_runtime_real::RealStream;
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 use uninterrupted::Uninterrupted;
@@ -59,7 +63,7 @@ impl Access {
             #[cfg(feature = "tls")]
             tls: authorities.map(read_authorities).transpose()?.map(anonymous),
             spellings: passwords
-                .map(PasswordFile::read)
+                .map(|path| CredentialFile::load(path, PasswordFile::parse))
                 .transpose()?
                 .map_or(Vec::new(), |file| file.first().to_vec()),
         })
@@ -83,16 +87,17 @@ impl Access {
         Ok(SecureStream::plain(socket))
     }
 
-    /// Connects to `host:port` and completes the handshake. `timeout` applies to each step, and to later reads and writes.
+    /// Connects to `host:port` and completes the handshake. `timeout` applies to each step after the lookup of the host,
+    /// and to later reads and writes.
     ///
     /// # Errors
     /// The replica cannot be reached, or its certificate is not valid for that host.
     pub fn connect(&self, address: &str, timeout: Duration) -> io::Result<BlockingStream> {
         let mut socket = Err(io::Error::other("the host name has no address"));
-        for address in address.to_socket_addrs()? {
-            socket = socket.or_else(|_| TcpStream::connect_timeout(&address, timeout));
+        for place in NameLookup::of(address).wait(Duration::MAX)? {
+            socket = socket.or_else(|_| TcpStream::connect_timeout(&place, timeout));
         }
-        let socket = socket?;
+        let socket = socket.inspect_err(|_| NameLookup::discard(address))?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(timeout))?;
         socket.set_write_timeout(Some(timeout))?;

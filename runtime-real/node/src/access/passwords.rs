@@ -5,7 +5,7 @@
 //! one, and the one that an editor shows.
 
 use super::LONGEST_PASSWORD;
-use super::text::{read_bytes, to_utf8, trim};
+use super::text::{CredentialFile, to_utf8, trim};
 use std::path::Path;
 
 /// What comment lines begin with. Only `#` is so common that a line is suspect even without a blank after it.
@@ -43,9 +43,9 @@ impl PasswordFile {
     /// Reads the passwords of clients.
     ///
     /// # Errors
-    /// The file cannot be read, has no password, or has a line that is invalid or ambiguous.
-    pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        let (at, bytes) = (path.display(), to_utf8(read_bytes(path)?));
+    /// The file has no password, or has a line that is invalid or ambiguous.
+    pub(crate) fn parse(source: &CredentialFile) -> Result<Self, String> {
+        let (at, bytes) = (source.path.display(), to_utf8(source.bytes.clone()));
         let place = |number: usize, what: &str| format!("{at}, line {number}: {what}");
         // UTF-16 without a byte order mark is valid UTF-8, in which NUL would be a password.
         let text = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
@@ -120,9 +120,9 @@ impl PasswordFile {
     /// Reads the secrets of the peers, which have at least `shortest` bytes.
     ///
     /// # Errors
-    /// As [`PasswordFile::read`], or a secret is too short, or a comment precedes the first one.
-    pub(crate) fn read_secrets(path: &Path, shortest: usize) -> Result<Self, String> {
-        let (at, mut file) = (path.display(), Self::read(path)?);
+    /// As [`PasswordFile::parse`], or a secret is too short, or a comment precedes the first one.
+    pub(crate) fn parse_secrets(source: &CredentialFile, shortest: usize) -> Result<Self, String> {
+        let (at, mut file) = (source.path.display(), Self::parse(source)?);
         // To ignore it would cut this replica off from those that have not been upgraded.
         if let Some(number) = file.first_comment.filter(|number| *number < file.lines[0].number) {
             return Err(format!(
@@ -157,5 +157,6 @@ impl PasswordFile {
 /// # Errors
 /// The file cannot be read, has no password, or has a line that is too long or ambiguous.
 pub fn read_passwords(path: &Path) -> Result<Vec<String>, String> {
-    Ok(PasswordFile::read(path)?.lines.into_iter().map(|mut line| line.spellings.remove(0)).collect())
+    let file = CredentialFile::load(path, PasswordFile::parse)?;
+    Ok(file.lines.into_iter().map(|mut line| line.spellings.remove(0)).collect())
 }

@@ -1,6 +1,6 @@
 //! Reads certificates and private keys from PEM files.
 
-use super::text::{read_bytes, to_utf8, trim};
+use super::text::{CredentialFile, to_utf8, trim};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -35,8 +35,8 @@ fn sections(bytes: &[u8]) -> Vec<PemSection> {
 
 /// Returns up to `most` objects of one kind, and at least one. `what` names the kind, and `tool` is OpenSSL's command
 /// for it.
-fn read<T: PemObject>(path: &Path, most: usize, what: &str, tool: &str) -> Result<Vec<T>, String> {
-    let (at, bytes, mut all) = (path.display(), to_utf8(read_bytes(path)?), Vec::new());
+fn parse<T: PemObject>(file: &CredentialFile, most: usize, what: &str, tool: &str) -> Result<Vec<T>, String> {
+    let (at, bytes, mut all) = (file.path.display(), to_utf8(file.bytes.clone()), Vec::new());
     let mut absent = match &bytes[..] {
         bytes if bytes.contains(&0) && bytes.iter().all(u8::is_ascii) => "save it as UTF-8".to_owned(),
         // DER begins with a sequence.
@@ -76,7 +76,11 @@ fn read<T: PemObject>(path: &Path, most: usize, what: &str, tool: &str) -> Resul
 /// # Errors
 /// The file cannot be read, or has none.
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    read(path, usize::MAX, "certificate", "x509")
+    CredentialFile::load(path, parse_certificates)
+}
+
+pub(crate) fn parse_certificates(file: &CredentialFile) -> Result<Vec<CertificateDer<'static>>, String> {
+    parse(file, usize::MAX, "certificate", "x509")
 }
 
 /// Reads the certificates of authorities from a PEM file.
@@ -84,16 +88,20 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, St
 /// # Errors
 /// As [`read_certificates`], or one of them is invalid.
 pub fn read_authorities(path: &Path) -> Result<RootCertStore, String> {
+    CredentialFile::load(path, parse_authorities)
+}
+
+pub(crate) fn parse_authorities(file: &CredentialFile) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
-    for certificate in read_certificates(path)? {
+    for certificate in parse_certificates(file)? {
         roots
             .add(certificate)
-            .map_err(|why| format!("{} has an invalid certificate: {why}", path.display()))?;
+            .map_err(|why| format!("{} has an invalid certificate: {why}", file.path.display()))?;
     }
     Ok(roots)
 }
 
-/// Reads the first private key in a PEM file.
-pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
-    read(path, 1, "unencrypted private key", "pkey").map(|mut keys| keys.remove(0))
+/// Returns the first private key in a PEM file.
+pub(crate) fn parse_key(file: &CredentialFile) -> Result<PrivateKeyDer<'static>, String> {
+    parse(file, 1, "unencrypted private key", "pkey").map(|mut keys| keys.remove(0))
 }

@@ -1,25 +1,41 @@
 //! Reads a file with credentials, in the encodings in which editors and shells save text.
 
+use crate::exit_error::ExitError;
 use encoding_rs::UTF_8;
 use std::fs::File;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Maximum size of such a file in bytes. A bundle of all public authorities has about 200 KiB.
 const LARGEST: u64 = 16 << 20;
 
-/// Returns the bytes of a file.
-///
-/// # Errors
-/// It cannot be read, or is too large.
-pub(crate) fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
-    let (at, mut bytes) = (path.display(), Vec::new());
-    File::open(path)
-        .and_then(|file| file.take(LARGEST + 1).read_to_end(&mut bytes))
-        .map_err(|why| format!("{at} cannot be read: {why}"))?;
-    match bytes.len() as u64 > LARGEST {
-        true => Err(format!("{at} is larger than {} MiB: check that it is the right file", LARGEST >> 20)),
-        false => Ok(bytes),
+/// A file as it was read.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct CredentialFile {
+    pub(crate) path: PathBuf,
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl CredentialFile {
+    /// # Errors
+    /// It cannot be read, or is too large.
+    pub(crate) fn read(path: &Path) -> Result<Self, ExitError> {
+        let mut bytes = Vec::new();
+        File::open(path)
+            .and_then(|file| file.take(LARGEST + 1).read_to_end(&mut bytes))
+            .map_err(|why| ExitError::unreadable(path, &why))?;
+        if bytes.len() as u64 > LARGEST {
+            let (at, limit) = (path.display(), LARGEST >> 20);
+            return Err(ExitError::usage(format!(
+                "{at} is larger than {limit} MiB: check that it is the right file"
+            )));
+        }
+        Ok(CredentialFile { path: path.to_owned(), bytes })
+    }
+
+    /// Reads and parses a file, for callers that need only a sentence as the error.
+    pub(super) fn load<T>(path: &Path, parse: fn(&Self) -> Result<T, String>) -> Result<T, String> {
+        parse(&Self::read(path).map_err(|why| why.to_string())?)
     }
 }
 

@@ -27,9 +27,10 @@ impl RecordingDirectory {
     pub(super) fn open(directory: &Path, node: NodeId, limit: u64) -> Result<RecordingDirectory, ExitError> {
         let error = |why: io::Error| {
             let at = directory.display();
-            ExitError::usage(format!(
-                "recordings cannot be kept in {at}: {why}; name another directory with --record"
-            ))
+            ExitError::of_io(
+                &why,
+                format!("recordings cannot be kept in {at}: {why}; name another directory with --record"),
+            )
         };
         directory::create(directory, &private_directory()).map_err(error)?;
         let prefix = format!("n{}-", node.0);
@@ -58,9 +59,10 @@ impl RecordingDirectory {
         let made = private_file().create_new(true).open(&path);
         let file = made.map_err(|why| {
             let at = path.display();
-            ExitError::usage(format!(
-                "the recording {at} cannot be created: {why}; name another directory with --record"
-            ))
+            ExitError::of_io(
+                &why,
+                format!("the recording {at} cannot be created: {why}; name another directory with --record"),
+            )
         })?;
         let direct = open_uncached(&path);
         Ok((path, file, direct))

@@ -83,7 +83,7 @@ impl Tape {
         let name = path.display().to_string();
         let thread = Builder::new().name("recorder".into()).spawn(move || writer.run(&written, &name));
         thread.map_err(|why| {
-            ExitError::usage(format!(
+            ExitError::transient(format!(
                 "the thread that writes recordings cannot be started: {why}; omit --record"
             ))
         })?;

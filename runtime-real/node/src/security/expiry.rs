@@ -3,6 +3,8 @@
 use super::Audience;
 use seedfast_boundary::one_line;
 use std::path::PathBuf;
+#[cfg(feature = "tls")]
+use {rustls::pki_types::CertificateDer, std::path::Path};
 
 const DAY: u64 = 86_400;
 /// A certificate expires soon in this last part of its validity, but for at most [`MAX_NOTICE`] seconds. Tools that renew
@@ -10,7 +12,7 @@ const DAY: u64 = 86_400;
 const LAST_PART: u64 = 5;
 const MAX_NOTICE: u64 = 30 * DAY;
 
-/// The dates of the certificate that expires first in one file, in seconds since 1970.
+/// The dates of the certificate whose expiry makes the chain in one file invalid, in seconds since 1970.
 #[derive(Clone)]
 pub(crate) struct CertificateDates {
     pub(crate) audience: Audience,
@@ -34,19 +36,68 @@ impl CertificateDates {
     }
 }
 
-/// Returns `notBefore` and `notAfter` of a certificate (RFC 5280, section 4.1).
+/// The names and the dates of a certificate (RFC 5280, section 4.1).
 #[cfg(feature = "tls")]
-pub(super) fn validity(mut certificate: &[u8]) -> Option<(u64, u64)> {
-    const VERSION_TAG: u8 = 0xa0;
-    let mut signed = take_element(&mut certificate)?;
-    let mut fields = take_element(&mut signed)?;
-    // The version is optional. The serial number, the algorithm and the issuer follow it.
-    for _ in 0..3 + usize::from(fields.first() == Some(&VERSION_TAG)) {
-        take_element(&mut fields)?;
+#[derive(Clone, Copy)]
+pub(super) struct CertificateFields<'a> {
+    issuer: &'a [u8],
+    subject: &'a [u8],
+    not_before: u64,
+    not_after: u64,
+}
+
+#[cfg(feature = "tls")]
+impl<'a> CertificateFields<'a> {
+    fn parse(certificate: &'a CertificateDer<'_>) -> Option<Self> {
+        const VERSION_TAG: u8 = 0xa0;
+        let mut signed = take_element(&mut &certificate[..])?;
+        let mut fields = take_element(&mut signed)?;
+        // The version is optional. The serial number and the algorithm follow it.
+        for _ in 0..2 + usize::from(fields.first() == Some(&VERSION_TAG)) {
+            take_element(&mut fields)?;
+        }
+        let issuer = take_element(&mut fields)?;
+        let mut dates = take_element(&mut fields)?;
+        let not_before = unix_time(take_element(&mut dates)?)?;
+        let not_after = unix_time(take_element(&mut dates)?)?;
+        Some(CertificateFields { issuer, subject: take_element(&mut fields)?, not_before, not_after })
     }
-    let mut dates = take_element(&mut fields)?;
-    let not_before = unix_time(take_element(&mut dates)?)?;
-    Some((not_before, unix_time(take_element(&mut dates)?)?))
+
+    fn is_root(&self) -> bool {
+        self.issuer == self.subject
+    }
+
+    pub(super) fn dates(self, audience: Audience, file: &Path) -> CertificateDates {
+        let CertificateFields { not_before, not_after, .. } = self;
+        CertificateDates { audience, file: file.to_owned(), not_before, not_after }
+    }
+}
+
+/// Returns the first certificate from `now` on after whose expiry a chain is no longer valid. A file may also have
+/// certificates that no path needs (RFC 5280, section 6), so only the verifier can tell.
+#[cfg(feature = "tls")]
+pub(super) fn first_refused<'a>(
+    chain: &'a [CertificateDer<'_>],
+    now: u64,
+    is_valid_at: impl Fn(u64) -> bool,
+) -> Option<CertificateFields<'a>> {
+    let unexpired =
+        chain.iter().filter_map(CertificateFields::parse).filter(|fields| fields.not_after >= now);
+    unexpired.filter(|fields| !is_valid_at(fields.not_after + 1)).min_by_key(|fields| fields.not_after)
+}
+
+/// Returns the first certificate to expire on the path of a chain for clients. Only they have its authority, so this follows
+/// the names of the issuers, and takes the latest certificate of each. A client uses its own copy of the root.
+#[cfg(feature = "tls")]
+pub(super) fn first_to_expire<'a>(chain: &'a [CertificateDer<'_>]) -> Option<CertificateFields<'a>> {
+    let issuer_of = |issued: &CertificateFields<'a>| {
+        let others = chain[1..].iter().filter_map(CertificateFields::parse);
+        let issuers = others.filter(|other| other.subject == issued.issuer);
+        issuers.max_by_key(|issuer| (issuer.is_root(), issuer.not_after)).filter(|issuer| !issuer.is_root())
+    };
+    // Authorities that have signed each other form a cycle.
+    let path = std::iter::successors(CertificateFields::parse(&chain[0]), issuer_of).take(chain.len());
+    path.min_by_key(|fields| fields.not_after)
 }
 
 /// Removes the first element of DER from `bytes`, and returns its contents.

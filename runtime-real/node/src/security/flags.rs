@@ -18,7 +18,11 @@ impl SecurityOptions {
             ("--admin-password-file", &self.admin_password_file),
         ];
         let given = files.into_iter().filter_map(|(flag, path)| Some([flag.into(), text(path.as_ref()?)]));
-        let switches = [self.plain_text.then_some("--plain-text"), self.insecure.then_some("--insecure")];
+        let switches = [
+            self.credentials_from_launcher.then_some("--credentials-from-launcher"),
+            self.plain_text.then_some("--plain-text"),
+            self.insecure.then_some("--insecure"),
+        ];
         given.flatten().chain(switches.into_iter().flatten().map(String::from)).collect()
     }
 

@@ -14,7 +14,7 @@ mod stream;
 #[cfg(feature = "tls")]
 mod tls;
 
-use crate::access::{PasswordFile, check_tls_feature, read_bytes};
+use crate::access::{CredentialFile, PasswordFile, check_tls_feature};
 use crate::exit_error::ExitError;
 use clap::Args;
 use expiry::CertificateDates;
@@ -25,7 +25,7 @@ use secret::SHORTEST_SECRET;
 pub use seedfast_runtime::ClientRights;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 pub use stream::SecureStream;
@@ -36,6 +36,9 @@ use tracing::{info, warn};
 const RELOAD: Duration = Duration::from_secs(1);
 /// Number of checks for which a file that has lost its final line break has to stay the same before it is used.
 const CHECKS_OF_CUT_FILE: u32 = 10;
+
+/// The result of reading each file of the options.
+type FileContents = BTreeMap<PathBuf, Result<CredentialFile, ExitError>>;
 
 /// The files with certificates, keys and passwords.
 #[derive(Args, Clone)]
@@ -66,6 +69,10 @@ pub struct SecurityOptions {
     /// --password-file forbids them to all clients
     #[arg(long, value_name = "FILE", requires = "password_file")]
     pub admin_password_file: Option<PathBuf>,
+    /// A launcher supplies these files for each start, and may remove them afterwards: a missing one keeps its last
+    /// contents, and does not fail /stoppable
+    #[arg(long)]
+    credentials_from_launcher: bool,
     /// Listen beyond loopback without TLS: anyone who intercepts the traffic can read and change it, passwords included
     #[arg(long)]
     plain_text: bool,
@@ -97,6 +104,8 @@ struct Secrets {
     spelling_for: BTreeMap<String, usize>,
     /// Why the present contents of the files were not loaded.
     reload_failure: Option<String>,
+    /// The files that did not exist at the last check.
+    missing: Vec<PathBuf>,
     /// How often the files were reloaded.
     reloads: u64,
 }
@@ -126,19 +135,30 @@ impl SecurityOptions {
     /// A file cannot be used.
     pub fn watch(&self) -> Result<Credentials, ExitError> {
         let (options, mut loaded) = (self.clone(), self.contents());
-        let credentials = Credentials(Arc::new(Mutex::new(self.load().map_err(ExitError::usage)?)));
+        // The launcher writes the file again for the next start.
+        let is_awaited = self.credentials_from_launcher && !self.missing().is_empty();
+        let secrets = self.load(&loaded);
+        let secrets =
+            secrets.map_err(|why| if is_awaited { ExitError::transient(why.to_string()) } else { why })?;
+        let credentials = Credentials(Arc::new(Mutex::new(secrets)));
         credentials.current().log_warnings();
         let (shared, has_files) = (Arc::downgrade(&credentials.0), !loaded.is_empty());
         // A file system that hangs must not stop the replica, so this has a thread of its own.
         let reload = move || {
-            let (mut seen, mut refused) = (loaded.clone(), Vec::new());
+            let (mut seen, mut refused) = (loaded.clone(), FileContents::new());
             let mut stable_checks: u32 = 0;
             loop {
                 std::thread::sleep(RELOAD);
                 // The process of an application outlasts its nodes.
                 let Some(shared) = shared.upgrade().map(Credentials) else { return };
+                let mut contents = options.contents();
+                let missing = options.missing();
+                if options.credentials_from_launcher {
+                    contents.extend(missing.iter().map(|path| (path.clone(), loaded[path].clone())));
+                }
+                shared.current().missing.clone_from(&missing);
                 // Files that are still changing are not used: half of a password would be a valid one.
-                if std::mem::replace(&mut seen, options.contents()) != seen {
+                if std::mem::replace(&mut seen, contents) != seen {
                     stable_checks = 0;
                     continue;
                 }
@@ -148,29 +168,38 @@ impl SecurityOptions {
                     refused.clear();
                     continue;
                 }
-                match options.load() {
+                match options.load(&seen) {
                     // Its writer has probably stalled, and the passwords that it has yet to write must not be revoked.
                     Ok(_) if stable_checks < CHECKS_OF_CUT_FILE && is_any_cut(&loaded, &seen) => {}
-                    Ok(mut secrets) if options.contents() == seen => {
+                    Ok(mut secrets) => {
                         secrets.log_warnings();
                         secrets.reloads = shared.reloads() + 1;
-                        (*shared.current(), loaded, refused) = (secrets, seen.clone(), Vec::new());
+                        secrets.missing = missing;
+                        *shared.current() = secrets;
+                        loaded.clone_from(&seen);
+                        refused.clear();
                         info!("certificates and passwords were reloaded");
                     }
                     // The attempt is repeated, because the reason may pass, but not the warning.
                     Err(why) if seen != refused => {
                         warn!("the previous certificates and passwords stay in use: {why}");
                         refused.clone_from(&seen);
-                        shared.current().reload_failure = Some(why);
+                        let advice = match missing.is_empty() || options.credentials_from_launcher {
+                            true => "",
+                            false => {
+                                "; if a launcher supplies missing files, add --credentials-from-launcher"
+                            }
+                        };
+                        shared.current().reload_failure = Some(format!("{why}{advice}"));
                     }
-                    _ => {}
+                    Err(_) => {}
                 }
             }
         };
         if has_files {
             let started = std::thread::Builder::new().name("reload".into()).spawn(reload);
             started.map_err(|why| {
-                ExitError::usage(format!("the thread that reloads certificates cannot start: {why}"))
+                ExitError::transient(format!("the thread that reloads certificates cannot start: {why}"))
             })?;
         }
         Ok(credentials)
@@ -181,7 +210,7 @@ impl SecurityOptions {
         self.peer_ca.is_some()
     }
 
-    fn contents(&self) -> Vec<Option<Vec<u8>>> {
+    fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         let SecurityOptions {
             peer_ca,
             peer_cert,
@@ -191,6 +220,7 @@ impl SecurityOptions {
             tls_key,
             password_file,
             admin_password_file,
+            credentials_from_launcher: _,
             plain_text: _,
             insecure: _,
         } = self;
@@ -204,17 +234,27 @@ impl SecurityOptions {
             password_file,
             admin_password_file,
         ];
-        files.into_iter().flatten().map(|path| read_bytes(path).ok()).collect()
+        files.into_iter().flatten()
     }
 
-    fn load(&self) -> Result<Secrets, String> {
-        check_tls_feature(self.peer_ca.is_some() || self.tls_cert.is_some())?;
-        let passwords = self.password_file.as_deref().map(PasswordFile::read).transpose()?;
-        let admin_passwords = self.admin_password_file.as_deref().map(PasswordFile::read).transpose()?;
-        let read_secrets = |path| PasswordFile::read_secrets(path, SHORTEST_SECRET);
-        let peer_secrets = self.peer_secret_file.as_deref().map(read_secrets).transpose()?;
+    fn contents(&self) -> FileContents {
+        self.paths().map(|path| (path.clone(), CredentialFile::read(path))).collect()
+    }
+
+    fn missing(&self) -> Vec<PathBuf> {
+        self.paths().filter(|path| matches!(path.try_exists(), Ok(false))).cloned().collect()
+    }
+
+    fn load(&self, files: &FileContents) -> Result<Secrets, ExitError> {
+        check_tls_feature(self.peer_ca.is_some() || self.tls_cert.is_some()).map_err(ExitError::usage)?;
+        let parse_passwords = |path| parse_file(files, path, PasswordFile::parse);
+        let passwords = self.password_file.as_deref().map(parse_passwords).transpose()?;
+        let admin_passwords = self.admin_password_file.as_deref().map(parse_passwords).transpose()?;
+        let parse_secrets =
+            |path| parse_file(files, path, |file| PasswordFile::parse_secrets(file, SHORTEST_SECRET));
+        let peer_secrets = self.peer_secret_file.as_deref().map(parse_secrets).transpose()?;
         #[cfg(feature = "tls")]
-        let (tls, certificates) = self.load_tls()?;
+        let (tls, certificates) = self.load_tls(files)?;
         #[cfg(not(feature = "tls"))]
         let certificates = Vec::new();
         Ok(Secrets {
@@ -226,6 +266,7 @@ impl SecurityOptions {
             peer_secrets,
             spelling_for: BTreeMap::new(),
             reload_failure: None,
+            missing: Vec::new(),
             reloads: 0,
         })
     }
@@ -277,10 +318,19 @@ impl SecurityOptions {
     }
 }
 
+fn parse_file<T>(
+    files: &FileContents,
+    path: &Path,
+    parse: fn(&CredentialFile) -> Result<T, String>,
+) -> Result<T, ExitError> {
+    parse(files[path].as_ref().map_err(ExitError::clone)?).map_err(ExitError::usage)
+}
+
 /// Whether a file that ended with a line break no longer does.
-fn is_any_cut(before: &[Option<Vec<u8>>], after: &[Option<Vec<u8>>]) -> bool {
-    let is_whole = |file: &Option<Vec<u8>>| file.as_ref().is_some_and(|bytes| bytes.ends_with(b"\n"));
-    before.iter().zip(after).any(|(before, after)| is_whole(before) && !is_whole(after))
+fn is_any_cut(before: &FileContents, after: &FileContents) -> bool {
+    let is_whole =
+        |file: &Result<CredentialFile, _>| file.as_ref().is_ok_and(|file| file.bytes.ends_with(b"\n"));
+    before.values().zip(after.values()).any(|(before, after)| is_whole(before) && !is_whole(after))
 }
 
 impl Credentials {
@@ -304,6 +354,11 @@ impl Credentials {
     /// Returns why the files as they are now cannot be used, although their earlier contents still are.
     pub(crate) fn reload_failure(&self) -> Option<String> {
         self.current().reload_failure.clone()
+    }
+
+    /// Whether one of the files did not exist at the last check.
+    pub(crate) fn is_missing(&self, file: &Path) -> bool {
+        self.current().missing.iter().any(|missing| missing == file)
     }
 
     /// Returns the dates of the certificates in use.

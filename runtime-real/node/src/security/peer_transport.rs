@@ -4,7 +4,9 @@ use crate::exit_error::ExitError;
 use seedfast_boundary::Duration;
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Error, Runtime};
-use seedfast_runtime_real::{RDMA_PREFIX, RealListener, RealRuntime, RealStream, check_rdma};
+use seedfast_runtime_real::{
+    RDMA_PREFIX, RealListener, RealRuntime, RealStream, check_rdma, has_rdma_library,
+};
 use tracing::{info, warn};
 
 /// Maximum time to connect over RDMA to a peer that is known to run. One without an RDMA device never responds.
@@ -26,9 +28,11 @@ impl RdmaUse {
     /// Returns what this machine allows of it.
     ///
     /// # Errors
-    /// RDMA is required and missing.
+    /// RDMA is required, and its library is missing.
     pub fn available(self) -> Result<Self, ExitError> {
         match (self, (self != RdmaUse::Never).then(check_rdma)) {
+            // The listener waits for the device, whose driver may still be loading.
+            (RdmaUse::Require, _) if has_rdma_library() => Ok(self),
             (RdmaUse::Require, Some(Err(why))) => {
                 Err(ExitError::usage(format!("{why}: set RDMA up, or allow TCP with --rdma prefer")))
             }
@@ -47,17 +51,20 @@ impl RdmaUse {
         address: &str,
     ) -> Result<Vec<RealListener>, Error> {
         let mut listeners = Vec::new();
+        let mut unsupported = None;
         // RDMA comes first, because peers take a response over TCP to mean that this replica listens completely.
         if self != RdmaUse::Never {
             match runtime.listen(&[RDMA_PREFIX, address].concat()).await {
-                Err(why @ Error::Unsupported(_)) if self == RdmaUse::Prefer => {
-                    warn!("{why}, so peers connect over TCP")
-                }
+                Err(why @ Error::Unsupported(_)) if self == RdmaUse::Prefer => unsupported = Some(why),
                 listener => listeners.push(listener?),
             }
         }
         if self != RdmaUse::Require {
             listeners.push(runtime.listen(address).await?);
+        }
+        // While the address itself is missing, the next attempt may still find its device.
+        if let Some(why) = unsupported {
+            warn!("{why}, so peers connect over TCP");
         }
         Ok(listeners)
     }

@@ -1,19 +1,23 @@
 //! The certificates of a node, and TLS on one of its streams.
 
-use super::expiry::{CertificateDates, validity};
+use super::expiry::{CertificateDates, first_refused, first_to_expire};
 use super::stream::failed;
-use super::{Audience, SecurityOptions};
-use crate::access::{client_of, provider, read_authorities, read_certificates, read_key, trusting};
+use super::{Audience, FileContents, SecurityOptions, parse_file};
+use crate::access::{client_of, parse_authorities, parse_certificates, parse_key, provider, trusting};
+use crate::exit_error::ExitError;
 use rustls::client::Resumption;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::UnixTime;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::{ClientConfig, ConfigBuilder, Connection, ServerConfig, ServerConnection, WantsVerifier};
+use rustls::{
+    CertificateError, ClientConfig, ConfigBuilder, Connection, ServerConfig, ServerConnection, WantsVerifier,
+};
 use seedfast_runtime::runtime::{Error, Stream};
 use seedfast_runtime_real::RealStream;
 use std::io::{BufRead, Write};
 use std::path::Path;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 /// Maximum number of bytes that are taken from the socket at once, and that an empty buffer keeps.
 const CHUNK: usize = 16 << 10;
@@ -43,34 +47,43 @@ impl TlsConfigs {
 }
 
 impl SecurityOptions {
-    pub(super) fn load_tls(&self) -> Result<(TlsConfigs, Vec<CertificateDates>), String> {
+    pub(super) fn load_tls(
+        &self,
+        files: &FileContents,
+    ) -> Result<(TlsConfigs, Vec<CertificateDates>), ExitError> {
         let mut configs = TlsConfigs::default();
         let mut dates = Vec::new();
         let unusable = |certificate: &Path, why| {
-            format!("{} cannot be used with its key ({why}): check both files", certificate.display())
+            ExitError::usage(format!(
+                "{} cannot be used with its key ({why}): check both files",
+                certificate.display()
+            ))
         };
         if let (Some(certificate), Some(key)) = (&self.tls_cert, &self.tls_key) {
-            let chain = read_certificates(certificate)?;
-            dates.extend(first_to_expire(Audience::Clients, certificate, &chain));
-            let server = server_builder().with_no_client_auth().with_single_cert(chain, read_key(key)?);
+            let chain = parse_file(files, certificate, parse_certificates)?;
+            let key = parse_file(files, key, parse_key)?;
+            dates.extend(first_to_expire(&chain).map(|first| first.dates(Audience::Clients, certificate)));
+            let server = server_builder().with_no_client_auth().with_single_cert(chain, key);
             configs.from_clients = Some(Arc::new(server.map_err(|why| unusable(certificate, why))?));
         }
         if let (Some(authorities), Some(certificate), Some(key)) =
             (&self.peer_ca, &self.peer_cert, &self.peer_key)
         {
-            let (roots, chain, key) =
-                (read_authorities(authorities)?, read_certificates(certificate)?, read_key(key)?);
-            dates.extend(first_to_expire(Audience::Peers, certificate, &chain));
+            let roots = parse_file(files, authorities, parse_authorities)?;
+            let chain = parse_file(files, certificate, parse_certificates)?;
+            let key = parse_file(files, key, parse_key)?;
             let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone().into(), provider())
                 .build()
-                .map_err(|why| why.to_string())?;
+                .map_err(|why| ExitError::usage(why.to_string()))?;
+            let verify = |seconds| {
+                let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+                verifier.verify_client_cert(&chain[0], &chain[1..], time)
+            };
             // Open connections would hide such a mistake until all replicas have it.
-            verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()).map_err(|why| {
-                format!(
-                    "peers would refuse {} ({why}): check its dates and its authority",
-                    certificate.display()
-                )
-            })?;
+            let now = UnixTime::now().as_secs();
+            verify(now).map_err(|why| refusal(certificate, &why))?;
+            let last = first_refused(&chain, now, |seconds| verify(seconds).is_ok());
+            dates.extend(last.map(|last| last.dates(Audience::Peers, certificate)));
             let server = server_builder()
                 .with_client_cert_verifier(verifier)
                 .with_single_cert(chain.clone(), key.clone_key());
@@ -86,14 +99,16 @@ impl SecurityOptions {
     }
 }
 
-fn first_to_expire(
-    audience: Audience,
-    file: &Path,
-    chain: &[CertificateDer<'_>],
-) -> Option<CertificateDates> {
-    let dates = chain.iter().filter_map(|certificate| validity(certificate));
-    let (not_before, not_after) = dates.min_by_key(|(_, not_after)| *not_after)?;
-    Some(CertificateDates { audience, file: file.to_owned(), not_before, not_after })
+fn refusal(certificate: &Path, why: &rustls::Error) -> ExitError {
+    let sentence =
+        format!("peers would refuse {} ({why}): check its dates and its authority", certificate.display());
+    match why {
+        // At boot, the clock may not have been set yet.
+        rustls::Error::InvalidCertificate(
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
+        ) => ExitError::transient(sentence),
+        _ => ExitError::usage(sentence),
+    }
 }
 
 fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {

@@ -106,6 +106,9 @@ async fn ingest<R: Runtime>(
     let mut decoder = Decoder::new(Seal::new(shared.cluster, from), shared.limits.frame);
     let (mut bytes, mut is_first) = (Vec::new(), true);
     loop {
+        if let Some(peer) = shared.state.borrow_mut().peer_mut(from) {
+            peer.contact.last_received = shared.runtime.now().monotonic;
+        }
         poll_fn(|cx| shared.state.borrow_mut().poll_room(cx, from)).await;
         match read(stream, &mut bytes, CHUNK).await {
             Ok(count) if count > 0 => {}

@@ -3,7 +3,7 @@
 use super::failure::{DialFailure, fail};
 use super::records::{admit, heed};
 use super::state::{ANNOUNCEMENT, LinkState};
-use super::{SharedMesh, claims, directory, removal};
+use super::{SharedMesh, claims, directory, heartbeat, removal};
 use crate::id::NodeId;
 use crate::runtime::{Runtime, Stream, read, remember};
 use crate::time::{Duration, Instant};
@@ -176,6 +176,7 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, address: &str) -
             let peer = state.peer_mut(node)?;
             (peer.frame_limit, peer.contact.is_reached) = (theirs.frame_limit, true);
             peer.contact.failure = None;
+            peer.contact.has_heartbeats = heartbeat::is_supported(&theirs);
             Some(stream)
         }
         Err(why) => {

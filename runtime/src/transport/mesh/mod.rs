@@ -9,6 +9,7 @@ mod arrival;
 pub(crate) mod claims;
 pub(crate) mod directory;
 pub(crate) mod failure;
+pub(crate) mod heartbeat;
 mod link;
 mod records;
 mod removal;
@@ -196,8 +197,10 @@ impl<R: Runtime> Mesh<R> {
     ) -> Result<Self, Error> {
         let device = runtime.device(&identification.registry).await?;
         let registry = Registry::open(device, membership.cluster).await;
-        let (registry, recorded) =
-            registry.map_err(|why| Error::Invalid(format!("{}: {why}", identification.registry)))?;
+        let (registry, recorded) = registry.map_err(|why| {
+            let error = if matches!(why, Error::Invalid(_)) { Error::Invalid } else { Error::Other };
+            error(format!("{}: {why}", identification.registry))
+        })?;
         let registry = Some((identification.registry, registry, recorded));
         Self::begin(runtime, membership, limits, identification.journal, registry).await
     }

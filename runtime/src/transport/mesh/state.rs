@@ -3,6 +3,7 @@
 use super::claims::ClaimState;
 use super::directory::DirectoryState;
 use super::failure::DialFailure;
+use super::heartbeat::HEARTBEAT;
 use super::records::KnownJournals;
 use super::{Limits, MeshCounters};
 use crate::buffer::{Buffer, Pool};
@@ -11,6 +12,7 @@ use crate::input::Input;
 use crate::outbox::Outbox;
 use crate::random::Random;
 use crate::runtime::{Runtime, remember};
+use crate::time::Instant;
 use crate::transport::frame::{Decoder, HEADER, HeaderBytes};
 use crate::transport::{Outgoing, Refused};
 use crate::{ensures, invariant};
@@ -97,6 +99,10 @@ pub(super) struct PeerContact {
     pub(super) failure: Option<DialFailure>,
     /// Whether the peer last connected with a replacement journal.
     pub(super) is_replacement: bool,
+    /// Whether the version of its latest hello has heartbeats.
+    pub(super) has_heartbeats: bool,
+    /// When bytes last arrived from the peer.
+    pub(super) last_received: Instant,
 }
 
 /// The state of the stream to a peer.
@@ -375,7 +381,7 @@ impl<R: Runtime> MeshState<R> {
                     return;
                 }
             }
-            if !is_accepted {
+            if !is_accepted || (kind, group) == HEARTBEAT {
                 return;
             }
             unread += HEADER + frame.len();
