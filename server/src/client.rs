@@ -10,7 +10,7 @@ use seedfast_core::{Instant, NodeId, SessionId};
 use seedfast_kv::native::client::{ClientAction, ClientState};
 pub use seedfast_kv::native::client::{Failed, FailureReason, Patience};
 use seedfast_kv::native::frame::{put_request, take_answer};
-use seedfast_node::access::{send_password, spellings};
+use seedfast_node::access::{NameLookup, send_password, spellings};
 use seedfast_node::lineage::{
     ClusterLineage, FollowedLineage, LineageAdmission, LineageRelation, latest_generation,
 };
@@ -86,15 +86,18 @@ impl Client {
     /// # Errors
     /// The request was refused, or its outcome is unknown, as after a timeout. The timeout is `within`.
     pub fn call(&mut self, verb: Verb, payload: &[u8], within: Duration) -> Result<Vec<u8>, Failed> {
-        let until = self.now() + seedfast_core::Duration::from_nanos(within.as_nanos() as u64);
-        self.state.begin(verb, payload, until);
+        let deadline = self.now() + seedfast_core::Duration::from_nanos(within.as_nanos() as u64);
+        self.state.begin(verb, payload, deadline);
         loop {
             match self.state.next(self.now()) {
                 ClientAction::Ended(result) => return result,
                 ClientAction::Pause { until } => thread::sleep(self.left(until)),
                 ClientAction::Ask { node, bytes, until } => {
                     let mut sent = false;
-                    if let Err(why) = self.attempt(node, &bytes, until, &mut sent) {
+                    let attempted = self.look_up(node, until).and_then(|waited| {
+                        self.attempt(node, &bytes, deadline.min(until + waited), &mut sent)
+                    });
+                    if let Err(why) = attempted {
                         self.state.unanswered(sent, why.to_string());
                     }
                 }
@@ -124,6 +127,22 @@ impl Client {
     fn timeout(&self, until: Instant) -> io::Result<Option<Duration>> {
         let left = self.left(until);
         if left.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(Some(left)) }
+    }
+
+    fn address(&self, node: NodeId) -> &str {
+        let found = self.addresses.iter().find(|(known, _)| *known == node);
+        &found.expect("the state machine selects from the given nodes").1
+    }
+
+    /// Waits for the lookup that a connection to `node` needs, and returns the time that this took.
+    fn look_up(&self, node: NodeId, until: Instant) -> io::Result<seedfast_core::Duration> {
+        let began = self.now();
+        if self.stream.as_ref().is_none_or(|(to, _)| *to != node) {
+            // A survey or a redirect needs the others next, so all lookups run at once.
+            self.addresses.iter().for_each(|(_, address)| _ = NameLookup::of(address));
+            NameLookup::of(self.address(node)).wait(self.left(until))?;
+        }
+        Ok(self.now().since(began))
     }
 
     /// Sends a request and waits for its response. `sent` is set before any part of the request is written.
@@ -222,8 +241,8 @@ impl Client {
     }
 
     fn log_in(&self, node: NodeId, until: Instant) -> io::Result<BlockingStream> {
-        let address = self.addresses.iter().find(|(known, _)| *known == node);
-        let (_, address) = address.expect("the state machine selects from the given nodes");
+        let address = self.address(node);
+        NameLookup::of(address).wait(self.left(until))?;
         let open = || self.access.connect(address, self.timeout(until)?.unwrap_or_default());
         if spellings(&self.access).is_empty() {
             return open();

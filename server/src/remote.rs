@@ -131,12 +131,14 @@ pub(crate) fn misdirected(member: &MemberDocument, address: &str) -> String {
 /// # Errors
 /// A group has no leader, so that its members are not certain.
 pub(crate) fn status_at_leaders(at: &AnyReplica) -> Result<StatusDocument, ExitError> {
-    let began = Instant::now();
+    // It is set after the first round, whose lookups of names may be slow.
+    let mut began = None;
     loop {
         let mut all = status(at)?;
         for index in 0..all.groups.len() {
             all.groups[index] = leader(at, &all, index)?.1;
         }
+        let began = began.get_or_insert_with(Instant::now);
         match all.groups.iter().find(|group| group.role != "leader") {
             None => return Ok(all),
             Some(_) if began.elapsed() < scaled(ELECTION, &all) => sleep(TIMEOUT / 200),
@@ -181,10 +183,11 @@ pub(crate) fn is_in_doubt(why: &ExitError) -> bool {
 
 /// Sends a subcommand of `SEEDFAST` to the leader of the group with this index, and prints its reply.
 pub(crate) fn at_leader(at: &AnyReplica, index: usize, words: &[&str]) -> Result<(), ExitError> {
-    let began = Instant::now();
+    let mut began = None;
     loop {
         let own = status(at)?;
         let (address, group) = leader(at, &own, index)?;
+        let began = began.get_or_insert_with(Instant::now);
         let id = group.id.to_string();
         let front: &[&str] = if own.groups.len() > 1 { &["GROUP", &id] } else { &[] };
         let timeout = scaled(TIMEOUT, &own);

@@ -10,7 +10,7 @@ use crate::stack::introduction::NodeIntroduction;
 use crate::stack::members::{DEFAULT_PORT, loopback};
 use crate::types::client_shapes;
 use seedfast_boundary::{self as boundary, Instant, NodeId};
-use seedfast_node::access::{Access, BlockingStream};
+use seedfast_node::access::{Access, BlockingStream, NameLookup};
 use seedfast_runtime::cluster::Cluster;
 use seedfast_typed::TypedService;
 use std::io::{self, Read};
@@ -95,7 +95,7 @@ impl<S: TypedService> Client<S> {
 
     /// Sets how long the client waits for a connection, or for the response to an idempotent request, before it tries
     /// another node. The default is 2 s, and a later response still completes the call. Other requests cannot be repeated,
-    /// so they wait until the call times out.
+    /// so they wait until the call times out. The lookup of a name does not count.
     #[must_use]
     pub fn with_attempt_timeout(mut self, timeout: Duration) -> Self {
         self.core.attempt_timeout = timeout.into();
@@ -152,8 +152,18 @@ impl ClientRuntime for BlockingRuntime {
         thread::sleep(duration.into());
     }
 
+    async fn look_up(&self, address: &str, timeout: boundary::Duration) -> io::Result<()> {
+        NameLookup::of(address).wait(timeout.into()).map(drop)
+    }
+
     async fn connect(&self, address: &str, timeout: boundary::Duration) -> io::Result<BlockingStream> {
-        Access::default().connect(address, timeout.into())
+        let deadline = self.now() + timeout;
+        self.look_up(address, timeout).await?;
+        Access::default().connect(address, self.time_left(deadline)?.into())
+    }
+
+    fn discard_lookup(&self, address: &str) {
+        NameLookup::discard(address);
     }
 
     fn spawn(&self, query: SurveyQuery<Self>) {
@@ -162,12 +172,14 @@ impl ClientRuntime for BlockingRuntime {
 }
 
 impl NodeDialer<BlockingRuntime> {
-    /// Returns the node at an address, and its introduction.
+    /// Returns the node at an address, and its introduction. `timeout` begins after the lookup.
     pub(crate) fn ask(
         &self,
         address: &str,
+        lookup_timeout: Duration,
         timeout: Duration,
     ) -> Result<(NodeId, NodeIntroduction), ConnectFailure> {
+        NameLookup::of(address).wait(lookup_timeout)?;
         let (connection, introduction) = block_on(self.open(address, self.runtime.now() + timeout.into()))?;
         Ok((connection.node, introduction))
     }

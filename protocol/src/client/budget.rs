@@ -1,8 +1,8 @@
 //! The limit on all connections of one client, so that it leaves most of the usual 1,024 files to its application.
 //!
-//! It has two shares. That of attempts also holds the idle connections, which make room for new ones, so each of the
-//! 256 calls of a `TokioClient` can always connect. Overdue attempts and surveys cannot be closed at will, and wait for
-//! the other share.
+//! It has two shares. That of attempts also holds the idle connections, which make room for new ones, so each call that a
+//! `TokioClient` runs can always connect. Overdue attempts and surveys cannot be closed at will, and use the other share.
+//! Long polls are overdue for most of their time, so each [use](AuxiliaryUse) leaves room for the more urgent ones.
 
 use std::sync::Arc;
 
@@ -10,6 +10,8 @@ use std::sync::Arc;
 const MAX_CONNECTIONS: usize = 384;
 /// The share of overdue attempts and surveys.
 const MAX_AUXILIARY: usize = 96;
+/// The share of attempts.
+pub(super) const MAX_ATTEMPTS: usize = MAX_CONNECTIONS - MAX_AUXILIARY;
 
 #[derive(Default)]
 pub(crate) struct ConnectionBudget {
@@ -17,16 +19,30 @@ pub(crate) struct ConnectionBudget {
     auxiliary: Arc<()>,
 }
 
+/// What a connection of the second share is for.
+pub(super) enum AuxiliaryUse {
+    Survey,
+    /// The first attempt of a call, which has just timed out.
+    FirstOverdue,
+    /// Any later overdue attempt. Its request is probably a long poll.
+    LaterOverdue,
+}
+
 /// The right to one connection, which is returned when this is dropped.
 pub(super) struct ConnectionSlot(Arc<()>);
 
 impl ConnectionBudget {
     pub(super) fn for_attempt(&self) -> Option<ConnectionSlot> {
-        take_slot(&self.attempts, MAX_CONNECTIONS - MAX_AUXILIARY)
+        take_slot(&self.attempts, MAX_ATTEMPTS)
     }
 
-    pub(super) fn for_auxiliary(&self) -> Option<ConnectionSlot> {
-        take_slot(&self.auxiliary, MAX_AUXILIARY)
+    pub(super) fn for_auxiliary(&self, purpose: AuxiliaryUse) -> Option<ConnectionSlot> {
+        let limit = match purpose {
+            AuxiliaryUse::Survey => MAX_AUXILIARY,
+            AuxiliaryUse::FirstOverdue => MAX_AUXILIARY * 5 / 6,
+            AuxiliaryUse::LaterOverdue => MAX_AUXILIARY / 2,
+        };
+        take_slot(&self.auxiliary, limit)
     }
 }
 

@@ -1,5 +1,6 @@
 //! One call: its attempts, and the nodes to which they go. All clients run this code.
 
+use super::budget::AuxiliaryUse;
 use super::connection::{self, ConnectFailure, NodeConnection, SurveyReply};
 use super::identity::{ExpectedCluster, identify};
 use super::socket::{CallEvent, ClientRuntime};
@@ -20,6 +21,8 @@ use std::marker::PhantomData;
 const MAX_OVERDUE: usize = 8;
 /// The time for which the client waits on each connection in turn, while it has several.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The time after which the lookup of a name counts as slow.
+const SLOW_LOOKUP: Duration = Duration::from_millis(50);
 
 struct FailedAttempt {
     failure: AttemptFailure,
@@ -51,6 +54,8 @@ pub(super) struct RetryingCall<'a, S, T: ClientRuntime> {
     named: PeerSet,
     /// The attempts that have timed out. A request may simply take that long at every node.
     overdue: Vec<NodeConnection<T>>,
+    /// How often the time of an attempt has passed without a response.
+    timeouts: usize,
     /// Whether an attempt of this round has sent the request.
     has_sent: bool,
     is_forbidden: bool,
@@ -65,10 +70,27 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
             is_idempotent: S::is_idempotent(request),
             named: PeerSet::EMPTY,
             overdue: Vec::new(),
+            timeouts: 0,
             has_sent: false,
             is_forbidden: false,
             service: PhantomData,
         }
+    }
+
+    /// Returns the first byte of the request, which is the variant of an enum.
+    #[cfg(feature = "tokio")]
+    pub(super) fn kind(&self) -> u8 {
+        self.request.first().copied().unwrap_or(0)
+    }
+
+    /// Returns a call of the same request that has not begun, if that may be sent again.
+    #[cfg(feature = "tokio")]
+    pub(super) fn repetition(&self) -> Option<Self> {
+        self.is_idempotent.then(|| RetryingCall {
+            request: self.request.clone(),
+            overdue: Vec::new(),
+            ..*self
+        })
     }
 
     pub(super) async fn run(mut self, deadline: Instant) -> Result<S::Response, CallError> {
@@ -199,11 +221,23 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
         deadline: Instant,
     ) -> Result<S::Response, FailedAttempt> {
         let core = self.core;
+        let idle = core.routes().take_idle(node);
+        if idle.is_none() {
+            self.look_up(address, deadline).await.map_err(|error| {
+                core.routes().avoid(node, address);
+                FailedAttempt::transient(NotExecuted(None), error.to_string())
+            })?;
+        }
         let attempt_deadline = deadline.min(self.now() + core.attempt_timeout);
         let call_deadline = deadline;
-        let deadline = if self.is_idempotent { attempt_deadline } else { deadline };
-        let mut connection = self.connect(node, address, attempt_deadline).await.map_err(|failure| {
+        let mut deadline = if self.is_idempotent { attempt_deadline } else { deadline };
+        let connected = match idle {
+            Some(connection) => Ok(connection),
+            None => self.connect(node, address, attempt_deadline).await,
+        };
+        let mut connection = connected.map_err(|failure| {
             core.routes().avoid(node, address);
+            core.dialer.runtime.discard_lookup(address);
             match failure {
                 ConnectFailure::Unreachable(why) => FailedAttempt::transient(NotExecuted(None), why),
                 ConnectFailure::Rejected(why) => {
@@ -244,18 +278,26 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
             if self.now() < deadline {
                 continue;
             }
+            self.timeouts += 1;
             self.overdue.truncate(MAX_OVERDUE - 1);
-            if let Some(slot) = core.dialer.budget.for_auxiliary() {
+            let purpose =
+                if self.timeouts == 1 { AuxiliaryUse::FirstOverdue } else { AuxiliaryUse::LaterOverdue };
+            if let Some(slot) = core.dialer.budget.for_auxiliary(purpose) {
                 connection.slot = Some(slot);
                 self.overdue.push(connection);
-            } else if self.overdue.is_empty() && self.now() < call_deadline {
-                // If the request is merely slow, closing its only attempt would discard the response. If the node
-                // hangs, the calls that have slots soon complete elsewhere.
+            } else if self.timeouts >= self.candidates().len() && self.now() < call_deadline {
+                // Without a slot, a call closes its attempts until it has tried every node, so none that hangs holds it.
+                // By now the request is merely slow. It keeps its oldest attempt, and leaves its slots to other calls.
+                if let Some(mut oldest) = std::mem::take(&mut self.overdue).into_iter().next() {
+                    oldest.slot = connection.slot.take();
+                    connection = oldest;
+                }
+                deadline = call_deadline.min(self.now() + core.attempt_timeout);
                 continue;
             }
             return Err(FailedAttempt::broken(io::ErrorKind::TimedOut.into()));
         };
-        let sequence = connection.sequence;
+        let (node, sequence) = (connection.node, connection.sequence);
         core.routes().keep_idle(connection);
         let failure = match S::disposition(&response) {
             Disposition::Completed => {
@@ -336,15 +378,30 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
         None
     }
 
+    /// Waits for the lookup of an address for the time of an attempt. Then another node is tried, whose name may resolve
+    /// sooner, and the next attempt here joins the same lookup.
+    async fn look_up(&self, address: &str, deadline: Instant) -> io::Result<()> {
+        let (core, runtime) = (self.core, &self.core.dialer.runtime);
+        let deadline = deadline.min(self.now() + core.attempt_timeout);
+        match runtime.look_up(address, SLOW_LOOKUP.min(deadline.since(self.now()))).await {
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {}
+            outcome => return outcome,
+        }
+        // A survey or a redirect needs the other names next, so their lookups run meanwhile.
+        let known = core.routes().known();
+        let others = core.routes().all_addresses(known);
+        for (_, other) in others.iter().filter(|(_, other)| other != address) {
+            let _ = runtime.look_up(other, Duration::ZERO).await;
+        }
+        runtime.look_up(address, deadline.since(self.now())).await
+    }
+
     async fn connect(
         &mut self,
         expected: NodeId,
         address: &str,
         deadline: Instant,
     ) -> Result<NodeConnection<T>, ConnectFailure> {
-        if let Some(connection) = self.core.routes().take_idle(expected) {
-            return Ok(connection);
-        }
         let slot = self.core.routes().make_room(&self.core.dialer.budget);
         let (mut connection, found) = self.core.dialer.open(address, deadline).await?;
         connection.slot = slot;

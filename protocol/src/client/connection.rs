@@ -1,7 +1,7 @@
 //! A client's connection to one node.
 
 use super::access::{Access, ClientCipher, spellings};
-use super::budget::{ConnectionBudget, ConnectionSlot};
+use super::budget::{AuxiliaryUse, ConnectionBudget, ConnectionSlot};
 use super::socket::{ClientRuntime, ClientSocket};
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::{INTRODUCE, greeting};
@@ -152,7 +152,7 @@ impl<T: ClientRuntime> NodeDialer<T> {
         let (sender, receiver) = mpsc::channel();
         for (expected, address) in nodes {
             let slot = loop {
-                if let Some(slot) = self.budget.for_auxiliary() {
+                if let Some(slot) = self.budget.for_auxiliary(AuxiliaryUse::Survey) {
                     break slot;
                 }
                 if receiver.try_iter().any(&mut is_enough) || self.runtime.now() >= deadline {

@@ -2,7 +2,7 @@
 //!
 //! They differ only in their `socket` and their clock. Each runs a `call` over `connection`s to the nodes of its `routes`,
 //! whose cluster `identity` decides.
-//! `budget` limits the number of connections.
+//! `budget` limits the number of connections, and `permits` that of the calls on Tokio.
 
 #[cfg(feature = "serve")]
 mod blocking;
@@ -10,6 +10,8 @@ mod budget;
 mod call;
 mod connection;
 mod identity;
+#[cfg(feature = "tokio")]
+mod permits;
 #[cfg(not(feature = "serve"))]
 mod plain;
 mod routes;

@@ -25,7 +25,16 @@ pub(crate) trait ClientRuntime: Clone + 'static {
 
     async fn sleep(&self, duration: Duration);
 
+    /// Waits for the lookup of an address, so that `connect` need not. After `timeout` it fails with `ResourceBusy`, and
+    /// the lookup continues.
+    async fn look_up(&self, _address: &str, _timeout: Duration) -> io::Result<()> {
+        Ok(())
+    }
+
     async fn connect(&self, address: &str, timeout: Duration) -> io::Result<Self::Socket>;
+
+    /// Makes the next connection to an address that could not be used look it up again.
+    fn discard_lookup(&self, _address: &str) {}
 
     /// Runs a query concurrently, or drops it if that is impossible.
     fn spawn(&self, query: SurveyQuery<Self>);

@@ -3,9 +3,11 @@
 use super::blocking::BlockingRuntime;
 use super::call::RetryingCall;
 use super::connection::SurveyQuery;
+use super::permits::{CallClass, CallPermits, MAX_CALLS};
 use super::socket::{ClientRuntime, ClientSocket};
 use super::{CallError, Client, ClientCore};
 use seedfast_boundary::{Duration, Instant, NodeId};
+use seedfast_node::access::NameLookup;
 use seedfast_typed::TypedService;
 use socket2::SockRef;
 use std::fmt;
@@ -14,16 +16,12 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
 use tokio::time;
-
-/// Maximum number of calls in progress. Each has a connection to itself.
-const MAX_CALLS: usize = 256;
 
 /// A client for Tokio, with the rules and the settings of the [`Client`] from which it is made. It needs the feature `tokio`.
 ///
-/// Clones share their connections, of which there are at most 384. Up to 256 calls run at once, and further ones wait
-/// within their timeouts. The runtime needs its drivers for I/O and time.
+/// Clones share their connections, of which there are at most 384. Up to 256 calls run at once, for any time. Further
+/// ones take turns in a reserve that long polls cannot fill, or wait within their timeouts. The runtime needs its drivers for I/O and time.
 ///
 /// ```no_run
 /// # use seedfast_protocol::{Client, prelude::TypedService};
@@ -34,7 +32,7 @@ const MAX_CALLS: usize = 256;
 /// ```
 pub struct TokioClient<S> {
     core: Arc<ClientCore<TokioRuntime>>,
-    permits: Arc<Semaphore>,
+    permits: Arc<CallPermits>,
     service: PhantomData<fn() -> S>,
 }
 
@@ -43,7 +41,7 @@ impl<S: TypedService> Client<S> {
     pub fn into_tokio(self) -> TokioClient<S> {
         TokioClient {
             core: Arc::new(self.core.without_connections(TokioRuntime)),
-            permits: Arc::new(Semaphore::new(MAX_CALLS)),
+            permits: Arc::new(CallPermits::new()),
             service: PhantomData,
         }
     }
@@ -60,17 +58,37 @@ impl<S: TypedService<Response: Send>> TokioClient<S> {
         &'a self,
         request: &S::Request,
     ) -> impl Future<Output = Result<S::Response, CallError>> + Send + use<'a, S> {
-        let call = RetryingCall::<S, _>::new(&self.core, request);
-        async move {
-            let deadline = TokioRuntime.now() + self.core.timeout;
-            let max_wait = (deadline - self.core.min_attempt_time()).since(TokioRuntime.now());
-            let Ok(_permit) = time::timeout(max_wait.into(), self.permits.acquire()).await else {
-                return Err(CallError::NotExecuted(format!(
-                    "{MAX_CALLS} other calls of this client were in progress"
-                )));
+        Box::pin(self.run(RetryingCall::new(&self.core, request)))
+    }
+
+    async fn run(&self, mut call: RetryingCall<'_, S, TokioRuntime>) -> Result<S::Response, CallError> {
+        let core = &self.core;
+        let deadline = TokioRuntime.now() + core.timeout;
+        let mut class = CallClass::Kind(call.kind());
+        let outcome = loop {
+            let max_wait = (deadline - core.min_attempt_time()).since(TokioRuntime.now());
+            let Ok(permit) = time::timeout(max_wait.into(), self.permits.acquire(class)).await else {
+                let why = format!("{MAX_CALLS} other calls of this client were in progress");
+                break Err(CallError::NotExecuted(why));
             };
-            Box::pin(call.run(deadline)).await
-        }
+            // In this time, a call gets past any nodes that hang.
+            let round = core.attempt_timeout.times(core.servers().len() as u64);
+            let is_limited = permit.is_from_reserve() && TokioRuntime.now() + round < deadline;
+            let Some(repetition) = is_limited.then(|| call.repetition()).flatten() else {
+                break call.run(deadline).await;
+            };
+            if let Ok(outcome) = time::timeout(round.into(), call.run(deadline)).await {
+                break outcome;
+            }
+            call = repetition;
+            class = CallClass::Slow;
+        };
+        outcome.map_err(|error| match (class, error) {
+            (CallClass::Slow, CallError::NotExecuted(why) | CallError::Forbidden(why)) => {
+                CallError::InDoubt(why)
+            }
+            (_, error) => error,
+        })
     }
 
     /// Returns the node at which the next call begins.
@@ -106,10 +124,26 @@ impl ClientRuntime for TokioRuntime {
         time::sleep(duration.into()).await;
     }
 
+    async fn look_up(&self, address: &str, timeout: Duration) -> io::Result<()> {
+        let lookup = NameLookup::of(address);
+        time::timeout(timeout.into(), lookup.finished())
+            .await
+            .map_err(|_| NameLookup::unfinished())?
+            .map(drop)
+    }
+
     async fn connect(&self, address: &str, timeout: Duration) -> io::Result<TcpStream> {
-        let socket = time::timeout(timeout.into(), TcpStream::connect(address)).await??;
+        let connect = async {
+            let places = NameLookup::of(address).finished().await?;
+            TcpStream::connect(&places[..]).await
+        };
+        let socket = time::timeout(timeout.into(), connect).await??;
         socket.set_nodelay(true)?;
         Ok(socket)
+    }
+
+    fn discard_lookup(&self, address: &str) {
+        NameLookup::discard(address);
     }
 
     fn spawn(&self, query: SurveyQuery<Self>) {

@@ -65,7 +65,8 @@ impl JoinArgs {
         loop {
             let (mut reasons, mut may_recover) = (Vec::new(), false);
             for contact in self.join.iter().chain(&self.rejoin) {
-                let why = match dialer.ask(&contact.to_string(), self.timeout.min(ATTEMPT_TIMEOUT.into())) {
+                let timeout = self.timeout.min(ATTEMPT_TIMEOUT.into());
+                let why = match dialer.ask(&contact.to_string(), timeout, timeout) {
                     Ok((_, NodeIntroduction { obstacle: Some(why), lineage, .. })) => {
                         may_recover |= !lineage.is_formed;
                         why
@@ -116,7 +117,8 @@ pub(super) fn prepare(
     let new = member_at(*id, &address);
     for known in book.entries.iter().filter_map(|(node, entry)| member_at(*node, &entry.address)) {
         if (known.node == *id || new.as_ref().is_some_and(|new| new.shares_address(&known)))
-            && let Ok((node, other)) = dialer.ask(&known.clients.to_string(), ATTEMPT_TIMEOUT.into())
+            && let Ok((node, other)) =
+                dialer.ask(&known.clients.to_string(), running.timeout, ATTEMPT_TIMEOUT.into())
             && (node, other.cluster) == (known.node, found.cluster)
             && found.lineage.relation(&other.lineage) == LineageRelation::Same
         {

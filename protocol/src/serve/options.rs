@@ -235,9 +235,9 @@ pub(super) struct StatusArgs {
     /// Report only this node
     #[arg(long, alias = "node", value_name = "N", value_parser = cluster::node)]
     pub(super) id: Option<NodeId>,
-    /// Maximum time to wait for a node
-    #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = timeout)]
-    pub(super) timeout: Duration,
+    /// Maximum time to wait for a node [default: 3s after the lookup of its name]
+    #[arg(long, value_name = "DURATION", value_parser = timeout)]
+    pub(super) timeout: Option<Duration>,
     /// Print JSON, which also has the metrics of each node
     #[arg(long)]
     pub(super) json: bool,
