@@ -40,6 +40,23 @@ pub(crate) fn run() -> ExitCode {
     ExitCode::SUCCESS
 }
 
+/// Starts node 0 with the arguments as its flags, and stops it again.
+pub(crate) fn embed() -> ExitCode {
+    let options = ServeOptions::new("tally-data/node-0").flags(env::args().skip(1));
+    println!("{:?}", beacon().start_node(&options).map(|node| node.addresses()));
+    ExitCode::SUCCESS
+}
+
+/// Sends one request to the cluster in the last argument.
+#[cfg(feature = "tokio")]
+pub(crate) fn call_on_tokio() -> ExitCode {
+    let client = Client::<Beacon>::new("tally", &env::args().next_back().unwrap()).unwrap();
+    let client = client.with_timeout(PATIENCE).into_tokio();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    println!("{:?}", runtime.block_on(client.call(&Order::Ignore(String::new()))));
+    ExitCode::SUCCESS
+}
+
 pub(crate) fn install_subscriber() {
     set_global_default(NoSubscriber::new()).unwrap();
 }

@@ -21,6 +21,7 @@ mod surveyor;
 mod tally;
 #[path = "../../../repro/template/src/node.rs"]
 mod template;
+mod watcher;
 
 use ledger::{Extended, First, Swapped, ledger};
 use seedfast_protocol::prelude::*;
@@ -46,6 +47,10 @@ fn main() -> ExitCode {
             Protocol::new(name, 3, node).ordered_links().main()
         }
         "application" => application::run(),
+        #[cfg(feature = "tokio")]
+        "tokio-caller" => application::call_on_tokio(),
+        "embedder" => application::embed(),
+        "watcher" => Protocol::new(name, 3, |_| watcher::Watcher::default()).main(),
         "beacon" => beacon::beacon().main(),
         "subscribed" => {
             application::install_subscriber();

@@ -88,7 +88,7 @@ fn a_missing_local_cluster_and_the_recordings_of_an_earlier_one_are_pointed_out(
 fn wrong_flags_and_foreign_or_damaged_data_are_refused() {
     let site = Site::new();
     let node = site.serve(0, "");
-    site.expect("serve --id 0", 2, "in use by another process");
+    site.expect("serve --id 0", 3, "in use by another process");
     drop(node);
     for (line, part) in [
         ("serve", "add --id or --data"),

@@ -15,12 +15,18 @@ mod embedding;
 mod identity;
 #[cfg(feature = "serve")]
 mod incidents;
+#[cfg(feature = "serve")]
+mod json_log;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod libraries;
+#[cfg(feature = "tokio")]
+mod long_polls;
 #[cfg(feature = "serve")]
 mod members;
 #[cfg(feature = "serve")]
 mod monitoring;
+#[cfg(all(feature = "serve", target_os = "linux"))]
+mod names;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod nesting;
 #[cfg(feature = "serve")]
@@ -35,6 +41,8 @@ mod profile;
 mod recording;
 #[cfg(feature = "serve")]
 mod releases;
+#[cfg(feature = "serve")]
+mod stoppable;
 #[cfg(feature = "tokio")]
 mod tokio_client;
 #[cfg(all(feature = "serve", feature = "recordings", feature = "tokio-node"))]

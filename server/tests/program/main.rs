@@ -10,6 +10,8 @@ mod identity;
 mod launcher;
 mod local;
 mod members;
+#[cfg(target_os = "linux")]
+mod names;
 mod native;
 mod nvm;
 mod offline;

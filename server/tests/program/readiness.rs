@@ -105,3 +105,19 @@ fn a_new_replica_is_ready_from_its_promotion_to_its_removal() {
     cluster.succeed(&["member", "remove", "2"]);
     until("the removal", || readiness(&cluster, 1).filter(|body| body.contains("was removed")));
 }
+
+#[test]
+fn no_replica_may_stop_while_a_needed_one_hangs() {
+    let cluster = Cluster::start(3);
+    let wait_for_answer = |index: usize, part: &str| {
+        until(part, || {
+            get(cluster.nodes[index].metrics, "/stoppable").ok().filter(|(_, body)| body.starts_with(part))
+        });
+    };
+    (0..3).for_each(|index| wait_for_answer(index, "stoppable"));
+    let child = cluster.nodes[2].child.as_ref().expect("it runs");
+    signal(child, "STOP");
+    (0..2).for_each(|index| wait_for_answer(index, "not stoppable: replica 3 does not respond"));
+    signal(child, "CONT");
+    (0..3).for_each(|index| wait_for_answer(index, "stoppable"));
+}

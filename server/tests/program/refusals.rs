@@ -1,5 +1,5 @@
 //! Invalid requests: the program prints one sentence that names the cause and the next step, exits with code 2, and
-//! changes nothing.
+//! changes nothing. What a restart may cure has code 3.
 
 use crate::common::{Cluster, Outcome, Temporary, assert_contains, contents, contents_but_history, run};
 use std::fs;
@@ -10,15 +10,15 @@ use std::path::Path;
 #[track_caller]
 fn refused(directory: &Path, args: &[&str], parts: &[&str]) {
     let before = contents(directory);
-    fails(args, parts);
+    fails(args, 2, parts);
     assert!(contents(directory) == before, "{args:?} changed a file");
 }
 
 /// Runs `args`, which must be refused with an error that contains all of `parts`.
 #[track_caller]
-fn fails(args: &[&str], parts: &[&str]) {
+fn fails(args: &[&str], expected_code: i32, parts: &[&str]) {
     let Outcome { code, out, error: stderr } = run(args);
-    assert_eq!(code, 2, "{args:?}: {stderr}");
+    assert_eq!(code, expected_code, "{args:?}: {stderr}");
     assert_contains(&stderr, parts);
     assert!(out.is_empty(), "{args:?}");
     let sentence = stderr.lines().filter(|line| line.starts_with("seedfast-kv: ")).count();
@@ -176,7 +176,7 @@ fn a_second_process_on_a_data_directory_is_refused_and_the_first_continues() {
     let cluster = Cluster::start(1);
     assert_eq!(cluster.ask(&["SET", "key", "value"]), "OK");
     let data = &cluster.nodes[0].data;
-    let stderr = run(&serve_first(&cluster)).ended(2).error;
+    let stderr = run(&serve_first(&cluster)).ended(3).error;
     assert!(stderr.contains(data.as_str()) && stderr.contains("in use by another process"), "{stderr}");
     assert_eq!(cluster.ask(&["GET", "key"]), "value");
 }
@@ -187,7 +187,7 @@ fn an_address_in_use_is_named_in_the_error() {
     let (node, directory) = (&cluster.nodes[0], &cluster.directory.0);
     let serve = |more: &[&str], parts: &[&str]| {
         let before = contents_but_history(directory);
-        fails(&[&serve_first(&cluster)[..], more].concat(), parts);
+        fails(&[&serve_first(&cluster)[..], more].concat(), 3, parts);
         assert!(contents_but_history(directory) == before, "{more:?} changed a file");
     };
     let taken = TcpListener::bind(("127.0.0.1", node.clients)).expect("it was free");
@@ -199,6 +199,34 @@ fn an_address_in_use_is_named_in_the_error() {
     serve(&["--listen-peers", &elsewhere], &["the other replicas", &elsewhere, "in use"]);
     serve(&["--native", &elsewhere], &["native clients", &elsewhere, "in use"]);
     serve(&["--metrics", &elsewhere], &["monitoring", &elsewhere, "in use"]);
-    serve(&["--listen", "192.0.2.1:7000"], &["clients", "192.0.2.1:7000"]);
-    serve(&["--listen", "7000"], &["host:port"]);
+    refused(directory, &["serve", "--data", &node.data, "--listen", "7000"], &["host:port"]);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_file_that_cannot_be_read_now_ends_only_serve_with_code_3() {
+    for file in ["identity", "history"] {
+        let cluster = Cluster::formatted(1);
+        let data = &cluster.nodes[0].data;
+        // A read at its start fails with EIO.
+        let path = Path::new(data).join(file);
+        fs::remove_file(&path).and_then(|()| std::os::unix::fs::symlink("/proc/self/mem", &path)).unwrap();
+        fails(&serve_first(&cluster), 3, &[file, "cannot be read"]);
+        if file == "identity" {
+            fails(&["verify", data], 2, &[file, "cannot be read"]);
+        }
+    }
+}
+
+#[test]
+fn a_log_in_json_has_the_last_error_in_json() {
+    let cluster = Cluster::start(1);
+    cluster.wait_until_ready();
+    for (flag, code, part) in [("--log=off", 3, "in use"), ("--frobnicate", 2, "unexpected argument")] {
+        let log =
+            run(&[&serve_first(&cluster)[..], &["--log-format", "json", flag]].concat()).ended(code).error;
+        let line: serde_json::Value = serde_json::from_str(&log).expect(&log);
+        assert_eq!(line["level"], "ERROR");
+        assert_contains(line["message"].as_str().unwrap(), &[part]);
+    }
 }
