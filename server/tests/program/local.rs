@@ -124,18 +124,18 @@ fn replicas_end_with_their_parent_process_and_requested_data_is_kept() {
 }
 
 #[test]
-fn a_local_cluster_without_free_ports_reports_each_replica_and_exits_with_2() {
+fn a_local_cluster_without_free_ports_reports_each_replica_and_exits_with_3() {
     let temporary = Temporary::new();
     let port = port();
     let taken: Vec<TcpListener> =
         (0..3).map(|above| TcpListener::bind(("127.0.0.1", port + above)).expect("it was free")).collect();
     let mut local = Local::start(port, &[], &temporary.0);
-    assert_eq!(ended(&mut local.child), Some(2));
+    assert_eq!(ended(&mut local.child), Some(3));
     drop(taken);
     let output = local.wait_for_output("replica 3 ended");
     for number in 1..=3 {
-        assert!(output.contains(&format!("replica {number} ended (exit status: 2)")), "{output}");
+        assert!(output.contains(&format!("replica {number} ended (exit status: 3)")), "{output}");
     }
     let last = output.lines().last().expect("there is output");
-    assert!(last.ends_with("(exit status: 2)"), "no replica continues: {output}");
+    assert!(last.ends_with("(exit status: 3)"), "no replica continues: {output}");
 }
