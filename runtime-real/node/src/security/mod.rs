@@ -38,7 +38,7 @@ const RELOAD: Duration = Duration::from_secs(1);
 const CHECKS_OF_CUT_FILE: u32 = 10;
 
 /// The result of reading each file of the options.
-type FileContents = BTreeMap<PathBuf, Result<CredentialFile, ExitError>>;
+type FilesAsRead = BTreeMap<PathBuf, Result<CredentialFile, ExitError>>;
 
 /// The files with certificates, keys and passwords.
 #[derive(Args, Clone)]
@@ -145,7 +145,7 @@ impl SecurityOptions {
         let (shared, has_files) = (Arc::downgrade(&credentials.0), !loaded.is_empty());
         // A file system that hangs must not stop the replica, so this has a thread of its own.
         let reload = move || {
-            let (mut seen, mut refused) = (loaded.clone(), FileContents::new());
+            let (mut seen, mut refused) = (loaded.clone(), FilesAsRead::new());
             let mut stable_checks: u32 = 0;
             loop {
                 std::thread::sleep(RELOAD);
@@ -237,7 +237,7 @@ impl SecurityOptions {
         files.into_iter().flatten()
     }
 
-    fn contents(&self) -> FileContents {
+    fn contents(&self) -> FilesAsRead {
         self.paths().map(|path| (path.clone(), CredentialFile::read(path))).collect()
     }
 
@@ -245,7 +245,7 @@ impl SecurityOptions {
         self.paths().filter(|path| matches!(path.try_exists(), Ok(false))).cloned().collect()
     }
 
-    fn load(&self, files: &FileContents) -> Result<Secrets, ExitError> {
+    fn load(&self, files: &FilesAsRead) -> Result<Secrets, ExitError> {
         check_tls_feature(self.peer_ca.is_some() || self.tls_cert.is_some()).map_err(ExitError::usage)?;
         let parse_passwords = |path| parse_file(files, path, PasswordFile::parse);
         let passwords = self.password_file.as_deref().map(parse_passwords).transpose()?;
@@ -319,7 +319,7 @@ impl SecurityOptions {
 }
 
 fn parse_file<T>(
-    files: &FileContents,
+    files: &FilesAsRead,
     path: &Path,
     parse: fn(&CredentialFile) -> Result<T, String>,
 ) -> Result<T, ExitError> {
@@ -327,7 +327,7 @@ fn parse_file<T>(
 }
 
 /// Whether a file that ended with a line break no longer does.
-fn is_any_cut(before: &FileContents, after: &FileContents) -> bool {
+fn is_any_cut(before: &FilesAsRead, after: &FilesAsRead) -> bool {
     let is_whole =
         |file: &Result<CredentialFile, _>| file.as_ref().is_ok_and(|file| file.bytes.ends_with(b"\n"));
     before.values().zip(after.values()).any(|(before, after)| is_whole(before) && !is_whole(after))

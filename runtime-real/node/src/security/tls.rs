@@ -2,7 +2,7 @@
 
 use super::expiry::{CertificateDates, first_refused, first_to_expire};
 use super::stream::failed;
-use super::{Audience, FileContents, SecurityOptions, parse_file};
+use super::{Audience, FilesAsRead, SecurityOptions, parse_file};
 use crate::access::{client_of, parse_authorities, parse_certificates, parse_key, provider, trusting};
 use crate::exit_error::ExitError;
 use rustls::client::Resumption;
@@ -49,7 +49,7 @@ impl TlsConfigs {
 impl SecurityOptions {
     pub(super) fn load_tls(
         &self,
-        files: &FileContents,
+        files: &FilesAsRead,
     ) -> Result<(TlsConfigs, Vec<CertificateDates>), ExitError> {
         let mut configs = TlsConfigs::default();
         let mut dates = Vec::new();
