@@ -94,7 +94,7 @@ impl PersistenceFlags {
         let stored = match fs::read(&path) {
             Ok(bytes) => decode(&bytes),
             Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(ShutdownCounts::new()),
-            Err(why) => return Err(ExitError::usage(format!("{at} cannot be read: {why}"))),
+            Err(why) => return Err(ExitError::unreadable(&path, &why)),
         };
         let suspicion = match &stored {
             Ok(stored) => counts.iter().find_map(|(dimm, now)| {
