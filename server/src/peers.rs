@@ -32,7 +32,10 @@ pub(crate) async fn identification(
         match why {
             // The usual advice is to format the device, after which the replica would vote without its promises.
             Refusal::Unformatted => ExitError::usage(format!("{at}: the device is empty: {lost}")),
-            Refusal::Unreadable { .. } | Refusal::Device => ExitError::transient(format!("{at}: {why}")),
+            // A disk may succeed at the next start, while poison of NVM stays.
+            Refusal::Unreadable { .. } if expected.media == directory::StorageKind::Disk => {
+                ExitError::transient(format!("{at}: {why}"))
+            }
             why => ExitError::usage(format!("{at}: {why}")),
         }
     })?;

@@ -303,11 +303,12 @@ async fn node(
     if monitor.is_disowned() {
         return Err(monitor.disowned(data));
     }
+    // A disk may succeed at the next start, while poison of NVM stays.
+    let has_disk_failed = identity.media == directory::StorageKind::Disk
+        && monitor.replicas.iter().any(SharedReplica::has_device_failed);
     match ended {
         DriveEnd::Stopped => Ok(()),
-        DriveEnd::Halted(why)
-            if monitor.has_begun() || monitor.replicas.iter().any(SharedReplica::has_device_failed) =>
-        {
+        DriveEnd::Halted(why) if monitor.has_begun() || has_disk_failed => {
             Err(ExitError::halted(format!("{}: {why}", path.display())))
         }
         // The replica did not start: the error concerns its data directory, of which nothing was changed.
