@@ -9,6 +9,7 @@ use crate::costs::NodeTraffic;
 use crate::evidence::Evidence;
 use crate::failure::FailureRecord;
 use crate::host::ProcessHost;
+use crate::otlp::ExportDecoder;
 use crate::schedule::Fault;
 use crate::strike::PlannedStrike;
 use crate::strike::operator::OperatorWork;
@@ -286,6 +287,12 @@ pub trait Scene {
     /// Describes an observation that is a step of the algorithm, for timelines and printed traces. It is called on a
     /// scene that has not run.
     fn describe_step(&self, _kind: ObservationKind, _bytes: &[u8]) -> Option<String> {
+        None
+    }
+
+    /// Returns what pairs the responses of this run with their requests. It is called on a scene that has not run.
+    #[doc(hidden)]
+    fn export_decoder(&self) -> Option<Rc<dyn ExportDecoder>> {
         None
     }
 
