@@ -11,7 +11,7 @@
 use crate::{explore, new, recording};
 use clap::Subcommand;
 use seedfast_campaign::cli::{self, Extension};
-use seedfast_campaign::options::ReplayArgs;
+use seedfast_campaign::options::{ReplayArgs, Show};
 use seedfast_campaign::user_error::UserError;
 use seedfast_sim::Scenario;
 use std::ffi::OsString;
@@ -138,6 +138,10 @@ impl Extension for CoreCommand {
             ));
         }
         explore::replay(&case, console).map(Some)
+    }
+
+    fn show(options: &Show, console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
+        recording::export_traces(options, console)
     }
 
     fn check_shrinkable(path: &Path) -> Result<(), UserError> {

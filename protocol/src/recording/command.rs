@@ -1,12 +1,15 @@
 //! The commands `replay` and `show` for recordings. With a scenario or a bundle, they are the simulator's.
 
 use crate::definition::ProtocolDefinition;
+use crate::simulation::{ProtocolTraffic, SimulationSpec};
 use clap::{Args, Parser};
 use seedfast_campaign::duration;
-use seedfast_campaign::options::Until;
+use seedfast_campaign::options::{OtlpArgs, Until};
 use seedfast_campaign::text::Console;
 use seedfast_campaign::user_error::UserError;
-use seedfast_replay::{DiagramRequest, RecordingFormat, Selection, find, replay_all, show};
+use seedfast_replay::{
+    DiagramRequest, RecordingFormat, Selection, TraceRequest, export_traces, find, replay_all, show,
+};
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -30,19 +33,21 @@ enum RecordingCommand {
         #[arg(long, value_name = "WORD", value_delimiter = ',', requires = "verbose")]
         kind: Vec<String>,
     },
-    /// Draw the recordings of a cluster as one picture in an HTML file
+    /// Draw the recordings of a cluster as one picture in an HTML file, or export their requests as traces
     Show {
         #[command(flatten)]
         common: RecordingArgs,
         /// Begin at this time since the start of the earliest recording [default: as early as fits in a page]
-        #[arg(long, value_name = "TIME", value_parser = moment)]
+        #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "otlp")]
         from: Option<Duration>,
         /// End at this time
-        #[arg(long, value_name = "TIME", value_parser = moment)]
+        #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "otlp")]
         until: Option<Duration>,
         /// The file to write [default: PROTOCOL-recordings.html]
-        #[arg(long, short, value_name = "FILE")]
+        #[arg(long, short, value_name = "FILE", conflicts_with = "otlp")]
         out: Option<PathBuf>,
+        #[command(flatten)]
+        traces: OtlpArgs,
     },
 }
 
@@ -65,7 +70,11 @@ fn moment(text: &str) -> Result<Duration, UserError> {
 
 /// Runs a command line whose first operand is a recording. Returns `None` for all others.
 #[expect(clippy::disallowed_methods, reason = "the environment selects only the colours")]
-pub(crate) fn command(definition: &ProtocolDefinition, arguments: &[OsString]) -> Option<ExitCode> {
+pub(crate) fn command(
+    definition: &ProtocolDefinition,
+    simulation: &SimulationSpec,
+    arguments: &[OsString],
+) -> Option<ExitCode> {
     let (command, operands) = (arguments.get(1)?.to_str()?, operands(arguments));
     let path = *operands.first()?;
     // Before a seed stands the name of a scenario, even if a directory has that name.
@@ -78,7 +87,7 @@ pub(crate) fn command(definition: &ProtocolDefinition, arguments: &[OsString]) -
     let mut console = Console { out: &mut out, err: &mut err, colour, live: false };
     let result = match command {
         "replay" | "show" if path.is_dir() || is_recording() => {
-            RecordingCommand::parse_from(arguments).run(definition, &mut console)
+            RecordingCommand::parse_from(arguments).run(definition, simulation, &mut console)
         }
         "shrink" | "why" | "fixed" | "keep" | "play"
             if path != Path::new(definition.name) && is_recording() =>
@@ -101,7 +110,7 @@ fn operands(arguments: &[OsString]) -> Vec<&Path> {
     let is_operand = |pair: &&[OsString]| {
         let (previous, argument) = (pair[0].to_string_lossy(), pair[1].to_string_lossy());
         let is_complete = previous.contains('=')
-            || ["-v", "--verbose", "--check", "--gdb", "--json", "--"].contains(&&*previous);
+            || ["-v", "--verbose", "--check", "--gdb", "--json", "--values", "--"].contains(&&*previous);
         !argument.starts_with('-') && (!previous.starts_with('-') || is_complete)
     };
     arguments.windows(2).skip(1).filter(is_operand).map(|pair| Path::new(&pair[1])).collect()
@@ -119,7 +128,12 @@ fn recordings_at(path: &Path, program: &str) -> Result<Vec<PathBuf>, UserError> 
 }
 
 impl RecordingCommand {
-    fn run(self, definition: &ProtocolDefinition, console: &mut Console<'_>) -> Result<u8, UserError> {
+    fn run(
+        self,
+        definition: &ProtocolDefinition,
+        simulation: &SimulationSpec,
+        console: &mut Console<'_>,
+    ) -> Result<u8, UserError> {
         let (Self::Replay { common, .. } | Self::Show { common, .. }) = &self;
         let (name, watchdog) = (definition.name, Duration::from_nanos(common.watchdog));
         let mut paths = Vec::new();
@@ -131,6 +145,11 @@ impl RecordingCommand {
             Self::Replay { until, verbose, kind, .. } => {
                 let selection = Selection { until, is_verbose: verbose, words: kind };
                 replay_all(&format, &paths, &selection, watchdog, console)
+            }
+            Self::Show { traces, .. } if let Some(out) = traces.otlp.clone() => {
+                let decoder = Box::new(ProtocolTraffic::of_recordings(definition, simulation, traces.values));
+                let request = TraceRequest { name, paths, out, options: traces, decoder };
+                export_traces(format, request, watchdog, console).map(|()| 0)
             }
             Self::Show { from, until, out, .. } => {
                 let out = out.unwrap_or_else(|| format!("{name}-recordings.html").into());

@@ -47,6 +47,8 @@ mod stoppable;
 mod tokio_client;
 #[cfg(all(feature = "serve", feature = "recordings", feature = "tokio-node"))]
 mod tokio_node;
+#[cfg(all(feature = "serve", feature = "recordings"))]
+mod traces;
 #[cfg(feature = "serve")]
 mod types;
 #[cfg(all(feature = "serve", feature = "sim"))]

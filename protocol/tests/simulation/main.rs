@@ -44,6 +44,7 @@ mod tokio_log;
 mod tokio_node;
 #[cfg(feature = "tokio-node")]
 mod tokio_streams;
+mod traces;
 mod triggers;
 mod workloads;
 

@@ -6,10 +6,11 @@ mod replica;
 use redact::Secret;
 use replica::ReplicaFormat;
 use seedfast_campaign::duration::human;
-use seedfast_campaign::options::ReplayArgs;
+use seedfast_campaign::options::{ReplayArgs, Show};
 use seedfast_campaign::text::Console;
 use seedfast_campaign::user_error::UserError;
-use seedfast_replay::{self as engine, RecordingFormat, Reporter, Selection, watched};
+use seedfast_replay::{self as engine, RecordingFormat, Reporter, Selection, TraceRequest, watched};
+use seedfast_scenarios::traffic::ReplicaTraffic;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -104,6 +105,26 @@ fn replay_all(paths: &[PathBuf], options: &ReplayArgs, console: &mut Console<'_>
     let selection =
         Selection { until: options.until, is_verbose: options.verbose, words: options.kind.clone() };
     engine::replay_all(&format, paths, &selection, options.watchdog, console)
+}
+
+/// Exports the traces of the recordings that `show --otlp` names, and returns the exit code; `None` if it names others.
+pub(crate) fn export_traces(options: &Show, console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
+    let Some(out) = options.traces.otlp.clone() else { return Ok(None) };
+    // Before a seed stands the name of a scenario, even if a directory has that name.
+    if options.seed.as_ref().is_some_and(|seed| seed.parse::<u64>().is_ok()) {
+        return Ok(None);
+    }
+    let Some(mut paths) = find(Path::new(&options.what))? else { return Ok(None) };
+    for operand in options.seed.iter().chain(&options.more) {
+        paths.extend(find(Path::new(operand))?.ok_or_else(|| {
+            UserError::new(format!(
+                "{operand} is not a recording: name what `seedfast-kv serve --record` wrote"
+            ))
+        })?);
+    }
+    let decoder = Box::new(ReplicaTraffic::default());
+    let request = TraceRequest { name: "seedfast-kv", paths, out, options: options.traces.clone(), decoder };
+    engine::export_traces(Arc::new(ReplicaFormat), request, options.watchdog, console).map(|()| Some(0))
 }
 
 /// Returns the recordings at `path`; `None` if it is neither a recording nor a directory.

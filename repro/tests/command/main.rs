@@ -95,6 +95,7 @@ mod story;
 mod suites;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod supervision;
+mod traces;
 mod typed;
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod verdicts;

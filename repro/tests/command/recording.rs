@@ -42,7 +42,7 @@ impl Tap for Watch {
 }
 
 /// Returns the recordings of the first incarnations in a simulated cluster. Turn `odd` is recorded wrong.
-fn recordings(odd: u64) -> Vec<Vec<u8>> {
+pub(crate) fn recordings(odd: u64) -> Vec<Vec<u8>> {
     let plan = FULL_STACK.plan_of_bare_replicas(1);
     let recordings = Recordings::default();
     let inner = recordings.clone();

@@ -4,12 +4,14 @@ use super::bridge::{self, Dialect};
 use super::limits::ServerLimits;
 use super::{full_store, oversized, patient, pipelines, scripts, server, shipped, unruly};
 use crate::paxos_scene::{PaxosScene, heal_time};
+use crate::traffic::ReplicaTraffic;
 use seedfast_core::paxos::Config;
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::drive::Tap;
 use seedfast_core::transport::{self, HEADER, HELLO, Hello};
 use seedfast_core::{Geometry, Incarnation, Instant, NodeId, Process, Start, paxos};
 use seedfast_runtime_sim::{AsyncClient, AsyncNode};
+use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, Formatted, Plan, Progress, Scene, Seen, Violation,
 };
@@ -236,6 +238,10 @@ impl Scene for FullStack {
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {
         self.inner.borrow().effects()
+    }
+
+    fn export_decoder(&self) -> Option<Rc<dyn ExportDecoder>> {
+        Some(Rc::new(ReplicaTraffic { has_streams: true, ..ReplicaTraffic::default() }))
     }
 
     fn history(&self) -> String {

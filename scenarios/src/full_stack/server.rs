@@ -25,7 +25,7 @@ pub fn peer_address(node: NodeId) -> String {
     format!("{node}:{PEERS}")
 }
 
-const RESP: u16 = 7001;
+pub(crate) const RESP: u16 = 7001;
 
 /// Returns the address on which `node` listens for RESP clients.
 pub fn resp_address(node: NodeId) -> String {

@@ -8,6 +8,7 @@ use crate::probes;
 use crate::replicas::peers::AddressBook;
 use crate::sampler::clients::clients;
 use crate::sampler::{Draws, MILLI, SECOND, Sketch, environment, faults, media, operator};
+use crate::traffic::ReplicaTraffic;
 use crate::workload::{self, Workload};
 use seedfast_core::groups::{Groups, addressed};
 use seedfast_core::random::mix;
@@ -15,12 +16,14 @@ use seedfast_core::{
     BufferMut, Geometry, GroupId, Incarnation, Input, Instant, NodeId, Now, ObservationKind, Outbox, Process,
     Range,
 };
+use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, Fault, Formatted, Plan, PlanNumbers, Probe,
     Progress, Scenario, Scene, Seen, Violation,
 };
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 /// The type of [`GROUPS`].
 pub struct GroupsScenario;
@@ -223,6 +226,10 @@ impl Scene for GroupsScene {
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {
         self.scenes[self.exported].effects()
+    }
+
+    fn export_decoder(&self) -> Option<Rc<dyn ExportDecoder>> {
+        Some(Rc::new(ReplicaTraffic { has_groups: true, ..ReplicaTraffic::default() }))
     }
 
     fn history(&self) -> String {

@@ -14,6 +14,7 @@ pub mod rested;
 mod sizeless;
 pub mod strange;
 pub mod stray;
+pub mod traffic;
 pub mod unobserved;
 
 pub(crate) use forwarding::{forward_queries_to, forward_state_to};

@@ -108,7 +108,7 @@ enum CliCommand {
     Replay(WithParameters<ReplayArgs>),
     /// Reduce a failure to a minimal reproduction
     Shrink(WithParameters<Shrink>),
-    /// Draw a run as a space-time diagram in one HTML file
+    /// Draw a run as a space-time diagram in one HTML file, or export its requests as traces
     Show(WithParameters<Show>),
     /// Inject faults by hand, in a browser: as a game, into a scenario, or into the run of a bundle
     Play(WithParameters<PlayArgs>),
@@ -145,6 +145,11 @@ pub trait Extension: Subcommand {
 
     /// Replays a file of this extension and returns the exit code; `None` if the options name no such file.
     fn replay(_options: &ReplayArgs, _console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
+        Ok(None)
+    }
+
+    /// Exports the traces of this extension's files and returns the exit code; `None` if the options name no such file.
+    fn show(_options: &Show, _console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
         Ok(None)
     }
 
@@ -312,7 +317,10 @@ fn run_common<E: Extension>(
             }
             shrink::shrink(scenarios, options, console)
         }),
-        CliCommand::Show(command) => command.run(|options| show::show(scenarios, options, console)),
+        CliCommand::Show(command) => command.run(|options| match E::show(options, console)? {
+            Some(code) => Ok(code),
+            None => show::show(scenarios, options, console),
+        }),
         CliCommand::Play(command) => command.run(|options| play(scenarios, E::levels(), options, console)),
         CliCommand::Why(command) => command.run(|options| why::why(scenarios, options, console)),
         CliCommand::Fixed(command) => command.run(|options| fixed::fixed(scenarios, options, console)),

@@ -86,6 +86,8 @@ pub use run::template::template;
 pub use run::threads::{WorkerThreads, is_worker_thread};
 pub use run::trial::Trial;
 pub use show::CAUGHT_PANIC_LEVEL;
+pub use show::otlp::file::{export_error, print_summary, write_traces};
+pub use show::otlp::masking::mask_value;
 pub use show::recorded::{DescribedEvent, recorded_page};
 pub use store::written_times::without_units;
 pub use testing::directed::{judge_directed, name_with_settings};

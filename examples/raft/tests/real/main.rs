@@ -11,6 +11,7 @@ mod nodes;
 mod readme;
 mod releases;
 mod restores;
+mod traces;
 
 use nodes::RealNodes;
 use raft::StoreRequest::{Cas, Get, Put};

@@ -30,6 +30,7 @@ mod setup;
 mod sizes;
 mod slow_settings;
 pub(super) mod steps;
+pub(super) mod traffic;
 mod upgrade;
 mod verdict;
 mod watched;

@@ -13,6 +13,7 @@ use super::messaging::change_link_timeout;
 use super::nodes::{RunningNodes, TYPED_EVENT};
 use super::operator::OperatedCluster;
 use super::slow_settings::SlowSettings;
+use super::traffic::ProtocolTraffic;
 use super::upgrade::RunBuilds;
 use super::watched::WatchedProcess;
 use crate::definition::ProtocolDefinition;
@@ -25,6 +26,7 @@ use seedfast_boundary::{
 use seedfast_campaign::TimeScale;
 use seedfast_harness::{FaultBudget, ProcessObserver};
 use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, FailureRecord, Fault, Formatted, Nanos, NodeTraffic,
@@ -464,6 +466,11 @@ impl Scene for ProtocolScene {
     fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {
         let describe = || self.running.judges.borrow().specifications.describe(bytes);
         if kind == STEP { self.definition.nesting.enter(describe) } else { None }
+    }
+
+    fn export_decoder(&self) -> Option<Rc<dyn ExportDecoder>> {
+        let specifications = self.running.judges.borrow().specifications.clone();
+        Some(Rc::new(ProtocolTraffic::new(&self.definition, specifications, self.is_full_stack())))
     }
 
     fn refusal(&self) -> Option<String> {

@@ -229,8 +229,24 @@ impl SpecificationSet {
     /// Returns the `Debug` text of an encoded step. Only a specification knows its type.
     pub(super) fn describe(&self, bytes: &[u8]) -> Option<String> {
         let (step_type, value) = split_step(bytes).filter(|_| !self.is_empty())?;
-        let text = self.judge_of(step_type).and_then(|judge| judge.describe(value));
+        let text = self.describe_value(step_type, value);
         Some(text.unwrap_or_else(|| format!("a `{step_type}` that no specification takes")))
+    }
+
+    pub(super) fn describe_value(&self, step_type: &str, value: &[u8]) -> Option<String> {
+        self.judge_of(step_type)?.describe(value)
+    }
+
+    pub(super) fn variant_name(&self, step_type: &str, value: &[u8]) -> Option<&'static str> {
+        let stated = self.stated.iter().find(|stated| stated.step_type == step_type)?;
+        Some(stated.variants.get(variant_of_step(value)?)?.0)
+    }
+
+    /// Returns the names of the types of steps, and of their variants.
+    pub(super) fn step_names(&self) -> impl Iterator<Item = &str> {
+        self.stated
+            .iter()
+            .flat_map(|stated| stated.variants.iter().map(|(name, _)| *name).chain([stated.step_type]))
     }
 
     /// Returns the JSON of an encoded step, or the reason why it has none.

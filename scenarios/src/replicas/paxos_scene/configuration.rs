@@ -11,12 +11,22 @@ use seedfast_core::paxos::wire::least_frame_limit;
 use seedfast_core::{Duration, Geometry, Media, NodeId, PeerSet};
 use seedfast_kv::Limits;
 use seedfast_kv::shipped::{self, SMALLEST};
-use seedfast_sim::{Formatted, Schedule};
+use seedfast_sim::{Fault, Formatted, Schedule};
 
+/// Maximum number of replicas.
+pub const MOST_NODES: u8 = 15;
+/// Maximum number of clients: ten and the probe. With more clients on one key, the general linearizability search would
+/// not finish.
+pub const MOST_CLIENTS: u8 = 11;
 /// Size of a journal segment, in bytes. A small journal has segments of half this size.
 const SEGMENT: u64 = 16 << 10;
 /// An area that holds more than the 64 KiB from which on the quota takes snapshots to measure a state.
 const LEAST_MEASURED_AREA: u64 = 80 << 10;
+
+/// Returns the time at which faults end, if the schedule has a heal.
+pub fn heal_time(schedule: &Schedule) -> Option<u64> {
+    schedule.faults.iter().filter(|timed| timed.fault == Fault::Heal).map(|timed| timed.at).min()
+}
 
 /// The write unit of the journal on a disk with the workload's sectors, in bytes.
 fn unit_of(workload: &Workload) -> u64 {

@@ -34,6 +34,7 @@ use crate::replicas::peers::AddressBook;
 use crate::rested::IdleMarks;
 use crate::strange;
 use crate::stray::Straying;
+use crate::traffic::ReplicaTraffic;
 use crate::unobserved::Compared;
 use crate::workload::Workload;
 use configuration::{BATCH_AND_COMMAND_HEADERS, check, region_of};
@@ -43,32 +44,24 @@ use seedfast_core::paxos::{Ballot, Config};
 use seedfast_core::{
     Geometry, GroupId, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process, paxos,
 };
+use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
-    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Fault, Formatted, Plan,
-    Progress, Scene, Schedule, Seen, Violation,
+    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Plan, Progress,
+    Scene, Seen, Violation,
 };
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use watched::Watched;
 
 /// The only group of these scenarios.
 pub const GROUP: GroupId = GroupId(0);
-/// Maximum number of replicas.
-pub const MOST_NODES: u8 = 15;
-/// Maximum number of clients: ten and the probe. With more clients on one key, the general linearizability search would
-/// not finish.
-pub const MOST_CLIENTS: u8 = 11;
 /// One run in `COMPARED` runs each replica a second time without observations.
 const COMPARED: u64 = 10;
 /// One seed in `SAMPLE` has one of its lists judged by the general linearizability search too.
 const SAMPLE: u64 = 16;
 /// Time between the heal and the probe's command, in nanoseconds.
 const PROBE_AFTER: u64 = 1_000_000;
-
-/// Returns the time at which faults end, if the schedule has a heal.
-pub fn heal_time(schedule: &Schedule) -> Option<u64> {
-    schedule.faults.iter().filter(|timed| timed.fault == Fault::Heal).map(|timed| timed.at).min()
-}
 
 /// The replicas, the clients and the judge of one run.
 pub struct PaxosScene {
@@ -484,6 +477,10 @@ impl Scene for PaxosScene {
         effects.insert("effect.resumed-session", self.clients.iter().map(|client| client.resumed).sum());
         effects.retain(|_, count| *count > 0);
         effects
+    }
+
+    fn export_decoder(&self) -> Option<Rc<dyn ExportDecoder>> {
+        Some(Rc::new(ReplicaTraffic { notation: self.ledger.history.notation, ..ReplicaTraffic::default() }))
     }
 
     fn history(&self) -> String {

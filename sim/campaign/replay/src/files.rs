@@ -57,6 +57,12 @@ pub fn find(path: &Path, server: &str) -> Result<Option<Vec<PathBuf>>, UserError
     Ok(Some(paths))
 }
 
+/// Whether a path leads to a file that is a recording.
+pub(crate) fn is_recording(path: &Path) -> bool {
+    let has_extension = path.extension().is_some_and(|extension| extension == EXTENSION);
+    path.is_file() && (has_extension || matches!(find(path, ""), Ok(Some(_))))
+}
+
 /// Opens a recording.
 ///
 /// # Errors

@@ -7,12 +7,14 @@ mod diagram;
 mod files;
 mod lines;
 mod other_build;
+mod otlp;
 mod session;
 mod subject;
 mod watch;
 
 pub use diagram::{DiagramRequest, show};
 pub use files::{FileSource, find};
+pub use otlp::{TraceRequest, export_traces};
 pub use session::{Selection, replay_all, stuck};
 pub use subject::{CrashInterceptor, RecordingFormat, RecordingOrigin, ReplaySubject};
 pub use watch::{Reporter, watched};

@@ -254,6 +254,7 @@ impl<'a> RecordingReplay<'a> {
             is_bounded: was_bounded(reading.header()),
             out: Outbox::new(is_observing),
             writes: Vec::new(),
+            describes_only_timers: false.into(),
         });
         let selection = Selection::default();
         Ok(Some(RecordingReplay {
@@ -331,6 +332,8 @@ impl<'a> RecordingReplay<'a> {
             if let RecordingEntry::Turn { now, input } = &record {
                 // A turn that was not compared had outputs here and none in the recording; the next step reports that.
                 if self.has_reached(self.replay.so_far().0, now.monotonic) && self.replay.compared() {
+                    // A later call may continue.
+                    self.ahead = Some(Ok(Some(record)));
                     return Ok(Ending::Stopped);
                 }
                 if self.formatter.is_none() {

@@ -4,6 +4,7 @@ use seedfast_boundary::{
     ClusterId, Input, NodeId, Now, OperationId, Outbox, Process, described_writes, with_bounded_responses,
 };
 use seedfast_runtime::recording::ProtocolHeader;
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The recordings that a program can replay.
@@ -87,10 +88,13 @@ pub(crate) struct ObservedProcess {
     /// The outputs with their observations, also of a turn that panicked. It stays empty unless it is observing.
     pub(crate) out: Outbox,
     pub(crate) writes: Vec<(OperationId, String)>,
+    /// Whether only the turns of timers are described, for the messages of the node to itself.
+    pub(crate) describes_only_timers: Cell<bool>,
 }
 
 impl Process for ObservedProcess {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let is_described = !self.describes_only_timers.get() || matches!(input, Input::Timer { .. });
         let turn = |out: &mut Outbox| match self.is_bounded {
             true => drop(with_bounded_responses(out, |out| self.process.turn(now, input, out))),
             false => self.process.turn(now, input, out),
@@ -100,8 +104,13 @@ impl Process for ObservedProcess {
         }
         self.out.outputs_mut().clear();
         let mut result = Ok(());
-        self.writes =
-            described_writes(&mut self.out, |out| result = catch_unwind(AssertUnwindSafe(|| turn(out))));
+        let caught_turn = |out: &mut Outbox| result = catch_unwind(AssertUnwindSafe(|| turn(out)));
+        if is_described {
+            self.writes = described_writes(&mut self.out, caught_turn);
+        } else {
+            self.writes.clear();
+            caught_turn(&mut self.out);
+        }
         result.unwrap_or_else(|panic| resume_unwind(panic));
         out.outputs_mut().extend_from_slice(self.out.outputs());
     }

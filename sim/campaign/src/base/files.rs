@@ -94,31 +94,57 @@ pub(crate) fn is_stream(path: &Path) -> bool {
         || (path.is_symlink() && system::own_stream(path).is_some())
 }
 
+/// Like [`write()`] or [`write_private`], for contents that `fill` produces piece by piece, and may refuse midway.
+pub(crate) fn write_with<T>(
+    path: &Path,
+    is_private: bool,
+    fill: impl FnOnce(&mut File) -> Result<T, UserError>,
+) -> Result<T, UserError> {
+    let mut filled = None;
+    let written = fill_within_mode(path, if is_private { OWNER_ONLY } else { ANY_MODE }, |file| {
+        filled = Some(fill(file).map_err(io::Error::other)?);
+        Ok(())
+    });
+    written.map_err(|error| error.downcast().unwrap_or_else(|error| write_error(path, &error)))?;
+    Ok(filled.expect("the file has been filled"))
+}
+
+/// Returns the sentence for a write that has failed.
+pub(crate) fn write_error(path: &Path, error: &io::Error) -> UserError {
+    let remedy = match error.kind() {
+        io::ErrorKind::NotFound => "create its directory",
+        io::ErrorKind::PermissionDenied => "check its owner and mode",
+        _ => "free some space",
+    };
+    UserError::new(format!(
+        "cannot write {}: {}; {remedy} or give another path",
+        path.display(),
+        plain(error)
+    ))
+}
+
 fn write_within_mode(path: &Path, contents: &mut dyn Read, widest: u32) -> Result<(), UserError> {
-    let written = match path.symlink_metadata() {
+    fill_within_mode(path, widest, |file| io::copy(contents, file).map(drop))
+        .map_err(|error| write_error(path, &error))
+}
+
+fn fill_within_mode(
+    path: &Path,
+    widest: u32,
+    fill: impl FnOnce(&mut File) -> io::Result<()>,
+) -> io::Result<()> {
+    match path.symlink_metadata() {
         _ if path.is_dir() => Err(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory")),
         Ok(found) if !found.is_file() || system::has_other_names(&found) => {
-            system::open(path, widest).and_then(|mut file| io::copy(contents, &mut file)).map(drop)
+            fill(&mut system::open(path, widest)?)
         }
-        found => write_atomically(path, contents, found.ok().as_ref(), widest),
-    };
-    written.map_err(|error| {
-        let remedy = match error.kind() {
-            io::ErrorKind::NotFound => "create its directory",
-            io::ErrorKind::PermissionDenied => "check its owner and mode",
-            _ => "free some space",
-        };
-        UserError::new(format!(
-            "cannot write {}: {}; {remedy} or give another path",
-            path.display(),
-            plain(&error)
-        ))
-    })
+        found => write_atomically(path, fill, found.ok().as_ref(), widest),
+    }
 }
 
 fn write_atomically(
     path: &Path,
-    contents: &mut dyn Read,
+    fill: impl FnOnce(&mut File) -> io::Result<()>,
     former: Option<&fs::Metadata>,
     widest: u32,
 ) -> io::Result<()> {
@@ -128,9 +154,9 @@ fn write_atomically(
     let temporary = path.with_file_name(format!(".{}.{}.tmp", name.to_string_lossy(), std::process::id()));
     // A killed process with the same id may have left one, with another mode.
     let _ = fs::remove_file(&temporary);
-    let mut attempt = || {
+    let attempt = || {
         let mut file = system::create_like(&temporary, former, widest)?;
-        io::copy(contents, &mut file)?;
+        fill(&mut file)?;
         file.sync_all()?;
         fs::rename(&temporary, path)
     };

@@ -10,7 +10,7 @@ use crate::run::events::Lane;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The options of `replay`.
 #[cfg_attr(feature = "commands", derive(clap::Args))]
@@ -112,19 +112,56 @@ impl ReplayArgs {
 
 /// The options of `show`.
 #[cfg_attr(feature = "commands", derive(clap::Args))]
-#[derive(FromWords)]
-pub(crate) struct Show {
-    /// A cluster file or scenario, or the bundle of a failed seed
+#[derive(FromWords, Default)]
+pub struct Show {
+    /// A cluster file or scenario, the bundle of a failed seed, or with --otlp a replica's recording or a directory of them
     #[arg(value_name = "SCENARIO | BUNDLE")]
-    pub(crate) what: String,
+    pub what: String,
     /// The seed; after a cluster file, also a bundle
-    pub(crate) seed: Option<String>,
+    pub seed: Option<String>,
+    /// Further recordings
+    #[arg(value_name = "RECORDING", requires = "otlp")]
+    pub more: Vec<String>,
     /// File for the picture [default: SCENARIO-SEED.html]
-    #[arg(long, value_name = "FILE.html")]
+    #[arg(long, value_name = "FILE.html", conflicts_with = "otlp")]
     pub(crate) out: Option<PathBuf>,
+    /// The export of traces.
+    #[command(flatten)]
+    pub traces: OtlpArgs,
     /// Real time after which a run counts as looping forever
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = nanoseconds)]
-    pub(crate) watchdog: Duration,
+    pub watchdog: Duration,
+}
+
+/// The options of `show` for an export of traces.
+#[cfg_attr(feature = "commands", derive(clap::Args))]
+#[derive(FromWords, Clone, Default)]
+pub struct OtlpArgs {
+    /// Instead of a picture, write the clients' requests as OpenTelemetry traces, in OTLP's JSON lines
+    #[arg(long, value_name = "FILE.jsonl")]
+    pub otlp: Option<PathBuf>,
+    /// When a simulated run begins in those traces: a time in UTC, or how long ago, such as 10m [default: 2026-01-01T00:00:00Z]
+    #[arg(long, value_name = "TIME", value_parser = calendar_time, requires = "otlp")]
+    pub start: Option<u64>,
+    /// Export the values and the logged lines of recordings too, which contain the clients' data
+    #[arg(long, requires = "otlp")]
+    pub values: bool,
+}
+
+/// Parses a time of RFC 3339, `now` or an age, and returns it in nanoseconds since 1970.
+fn calendar_time(text: &str) -> Result<u64, UserError> {
+    let age = if text == "now" { Some(Duration::ZERO) } else { moment(text).ok() };
+    let time = match age {
+        Some(age) => SystemTime::now().checked_sub(age),
+        None => humantime::parse_rfc3339_weak(text).ok(),
+    };
+    // Viewers keep times in signed integers, and take 0 as a missing one.
+    let nanos = time.and_then(|time| i64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok());
+    nanos.filter(|nanos| *nanos > 0).map(i64::cast_unsigned).ok_or_else(|| {
+        UserError::new(
+            "write a time in UTC between 1970 and 2262, such as 2027-01-31T12:00:00Z, or an age, such as 10m",
+        )
+    })
 }
 
 /// Parses the value of a flag that is a duration.

@@ -11,6 +11,7 @@ pub(crate) mod columns;
 mod decisions;
 mod excerpt;
 pub(crate) mod messages;
+pub(crate) mod otlp;
 pub(crate) mod page;
 pub(crate) mod picture;
 mod record;
@@ -67,6 +68,9 @@ pub(crate) fn show(
     let case = target::find(scenarios, &options.what, options.seed.as_deref(), "show")?;
     if let Some(bundle) = &case.bundle {
         target::warn(case.scenario, bundle, console);
+    }
+    if let Some(path) = &options.traces.otlp {
+        return otlp::export(&case, path, options, console).map(|()| 0);
     }
     let (scenario, seed, drawing) = (case.scenario, case.seed, Drawing::of(&case, options.watchdog)?);
     let (page, outcome) = (drawing.page(None), &drawing.outcome);

@@ -67,7 +67,7 @@ impl super::Check {
         let mut lines = format!("  its bundle   {}\n", shell_path(&path));
         let picture = path.with_extension("html");
         let what = path.display().to_string();
-        let options = Show { what, seed: None, out: Some(picture.clone()), watchdog: self.watchdog };
+        let options = Show { what, out: Some(picture.clone()), watchdog: self.watchdog, ..Show::default() };
         lines += &match captured(|console| show::show(&[self.scenario], &options, console)) {
             Ok(_) => format!("  its picture  {}\n", shell_path(&picture)),
             Err(problem) => format!("  no picture   {problem}\n"),

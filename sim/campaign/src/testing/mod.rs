@@ -374,7 +374,8 @@ impl Check {
             UserError::new(format!("cannot create {}: {error}", directory(&self.name()).display()))
         })?;
         files::write(&events, lines.as_bytes())?;
-        let options = Show { what: options.what, seed: options.seed, out: Some(picture.clone()), watchdog };
+        let out = Some(picture.clone());
+        let options = Show { what: options.what, seed: options.seed, out, watchdog, ..Show::default() };
         captured(|console| show::show(&[self.scenario], &options, console))?;
         report.text.push_str(&format!(
             "its events   {}\nits picture  {}\n",
