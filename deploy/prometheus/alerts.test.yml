@@ -24,7 +24,7 @@ tests:
       - { series: 'seedfast_peers_queue_overflows_total{job="a",instance="0"}', values: 3x30 }
       - { series: 'seedfast_longest_turn_seconds{job="a",instance="0"}', values: 0.01x30 }
       - { series: 'seedfast_incarnation{job="a",instance="0"}', values: 7x30 }
-      - { series: 'seedfast_recording{job="a",instance="0"}', values: 0x30 }
+      - { series: 'seedfast_recording_ended{job="a",instance="0"}', values: 0x30 }
       - { series: 'seedfast_leads_group{job="a",instance="0"}', values: 0x30 }
       - { series: 'seedfast_leads_group{job="a",instance="1"}', values: 1x30 }
       - { series: 'seedfast_ballot_round{job="a",instance="0"}', values: 4x24 5x5 }
@@ -58,7 +58,7 @@ tests:
       - { series: 'seedfast_peers_queue_overflows_total{job="a",instance="0"}', values: 0+1x30 }
       - { series: 'seedfast_longest_turn_seconds{job="a",instance="0"}', values: 0.4x30 }
       - { series: 'seedfast_incarnation{job="a",instance="0"}', values: 7x24 8x5 }
-      - { series: 'seedfast_recording{job="a",instance="0"}', values: 1 0x29 }
+      - { series: 'seedfast_recording_ended{job="a",instance="0"}', values: 0 1x29 }
       - { series: 'seedfast_leads_group{job="a",instance="0"}', values: 0x30 }
       - { series: 'seedfast_ballot_round{job="a",instance="0"}', values: 0+2x30 }
       - { series: 'seedfast_learns_only{job="a",instance="0"}', values: 1x30 }
@@ -74,7 +74,7 @@ tests:
     input_series:
       - { series: 'up{job="a",instance="1"}', values: 1 0x400 }
       - { series: 'seedfast_ready{job="a",instance="1"}', values: 1 stale }
-      - { series: 'seedfast_recording{job="a",instance="0"}', values: 1 0x400 }
+      - { series: 'seedfast_recording_ended{job="a",instance="0"}', values: 0 1x400 }
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 26h

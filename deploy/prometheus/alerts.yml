@@ -101,9 +101,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has restarted"
       - alert: SeedfastRecordingEnded
-        expr: >
-          seedfast_recording == 0 and on (job, instance)
-          (max_over_time(seedfast_recording[1h]) == 1 or ALERTS{alertname="SeedfastRecordingEnded"})
+        expr: seedfast_recording_ended == 1
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} no longer records its turns: its log has the cause"

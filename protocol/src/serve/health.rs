@@ -187,7 +187,7 @@ impl ServerHealth {
         let (overflows, _) = queue_overflows(&self.mesh);
         metrics.counter("seedfast_peers_queue_overflows_total", "Frames dropped at a full queue.", overflows);
         let ((members, version), peers) = (self.members(), self.connected_peers());
-        let is_recording = (self.is_recording)() == Some(true);
+        let is_recording = (self.is_recording)();
         metrics.gauge("seedfast_ready", "Whether clients should be sent here.", self.readiness().is_ok());
         metrics.gauge("seedfast_connected_clients", "Clients connected now.", self.connections.connected());
         metrics.gauge(
@@ -197,7 +197,12 @@ impl ServerHealth {
         );
         metrics.gauge("seedfast_members", "Number of members of the cluster.", members.len());
         metrics.gauge("seedfast_members_version", "Version of the decision on the members.", version);
-        metrics.gauge("seedfast_recording", "Whether turns are being recorded.", is_recording);
+        metrics.gauge("seedfast_recording", "Whether turns are being recorded.", is_recording == Some(true));
+        metrics.gauge(
+            "seedfast_recording_ended",
+            "Whether a recording has ended.",
+            is_recording == Some(false),
+        );
         for member in members.without(self.node).iter() {
             metrics
                 .gauge(
