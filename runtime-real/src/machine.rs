@@ -44,8 +44,8 @@ pub(crate) struct Machine {
     pub(crate) is_in_background: Cell<bool>,
     pub(crate) clients: ClientMemory,
     pub(crate) rdma: RefCell<RdmaCounters>,
-    /// Whether the RDMA device has refused the first send of the latest stream that tried one.
-    pub(crate) has_refused_send: Cell<bool>,
+    /// When the RDMA device last refused the first send of a stream.
+    pub(crate) send_refused_at: Cell<Option<Instant>>,
     /// The regions that peers may write to, by their numbers.
     pub(crate) grants: RefCell<BTreeMap<u32, OpenGrant>>,
     tasks: RefCell<TaskTable>,
@@ -90,7 +90,7 @@ impl Machine {
             is_in_background: Cell::new(false),
             clients: ClientMemory::default(),
             rdma: RefCell::default(),
-            has_refused_send: Cell::new(false),
+            send_refused_at: Cell::new(None),
             grants: RefCell::default(),
             tasks: RefCell::default(),
             ready: Arc::new(ReadyQueue::new(writer)),

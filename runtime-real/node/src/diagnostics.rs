@@ -7,6 +7,7 @@ use seedfast_boundary::{Duration, Instant, NodeId, PeerSet, one_line};
 use seedfast_runtime::runtime::{Error, Runtime};
 use seedfast_runtime::transport::{MeshView, Refused};
 use seedfast_runtime::{DialFailure, conflicts, last_dial, send_heartbeats, silent_peers};
+use seedfast_runtime_real::RDMA_PREFIX;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -268,6 +269,12 @@ fn explain(address: &str, failure: DialFailure) -> (&'static str, String) {
             "name",
             format!(
                 "this machine cannot resolve {what}: correct DNS or /etc/hosts, or give that node another address"
+            ),
+        ),
+        DialFailure::Connect(Error::Refused(what)) if what.starts_with(RDMA_PREFIX) => (
+            "refused",
+            format!(
+                "{address} has refused the connection: check that the node runs, listens there, and can send over RDMA"
             ),
         ),
         DialFailure::Connect(Error::Refused(_)) => (

@@ -61,8 +61,8 @@ pub(super) struct FlowControl {
 impl FlowControl {
     /// Returns an empty first message, whose completion shows that the device can send, and counts it as posted.
     ///
-    /// Release 0.1.7 has no spare receive for it. None is needed, because the accepting end reads a greeting before it
-    /// writes much, and has then posted that receive again.
+    /// No receive is reserved for it, because the accepting end reads a greeting before it writes much, and has then
+    /// posted that receive again.
     pub(super) fn probe(&mut self) -> Option<NextMessage> {
         if self.posted > 0 {
             return None;

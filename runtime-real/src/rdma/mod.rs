@@ -41,6 +41,9 @@ const READS: u8 = 4;
 const SPIN: Duration = Duration::from_millis(1);
 /// The interval at which a listener whose device was removed tries to listen again.
 const RELISTEN: Duration = Duration::from_secs(1);
+/// How long a listener rejects streams after a refused send. It covers the next dial of each peer. Without an end, nodes
+/// that have each had one refusal would reject each other for ever.
+const REJECTING: Duration = Duration::from_secs(10);
 
 /// What the RDMA connections of a runtime have done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -262,7 +265,7 @@ impl RdmaListener {
                     let _ = grant::accept(&host, request, region);
                 } else if greeting.starts_with(stream::PROTOCOL)
                     // The requester cannot see that this end refuses to send, but it falls back after a rejection.
-                    && !host.has_refused_send.get()
+                    && host.send_refused_at.get().is_none_or(|at| at + REJECTING < host.monotonic())
                     && accepted.borrow().streams.len() < MOST_WAITING
                     && let Ok(stream) = RdmaStream::open(&host, request, false)
                 {

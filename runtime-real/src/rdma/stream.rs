@@ -103,7 +103,9 @@ impl RdmaConnection {
             if let Err(why) = self.pair.send(buffer, bytes, message.header.encode(), id) {
                 let is_refusal = message.number == 0
                     && matches!(why.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP));
-                self.machine.has_refused_send.set(is_refusal);
+                if is_refusal {
+                    self.machine.send_refused_at.set(Some(self.machine.monotonic()));
+                }
                 return self.end(if is_refusal {
                     io::ErrorKind::Unsupported
                 } else {
@@ -128,7 +130,6 @@ impl RdmaConnection {
         if completion.id & SEND != 0 {
             self.count(|counters| counters.send_completions += 1);
             if !self.flow.has_sent() {
-                self.machine.has_refused_send.set(false);
                 self.wake(WRITER);
             }
             self.flow.sent(completion.id & !SEND);
@@ -251,11 +252,11 @@ impl RdmaStream {
             RdmaPhase::Opening => Poll::Pending,
             RdmaPhase::Established if !has_sent => Poll::Pending,
             RdmaPhase::Over(io::ErrorKind::Unsupported) => Poll::Ready(Err(io::Error::other(
-                "the device connects but cannot send; it has to be InfiniBand or RoCE, and not iWARP",
+                "the device connects but cannot send; use one with InfiniBand or RoCE instead of iWARP, or --rdma never",
             ))),
-            RdmaPhase::Over(io::ErrorKind::ConnectionAborted) if !has_sent => {
-                Poll::Ready(Err(io::Error::other("the device connects, but its first send has failed")))
-            }
+            RdmaPhase::Over(io::ErrorKind::ConnectionAborted) if !has_sent => Poll::Ready(Err(
+                io::Error::other("the device connects, but its first send has failed; see the kernel's log"),
+            )),
             RdmaPhase::Failed(why) => Poll::Ready(Err(why.into())),
             // The other end may have closed or broken the stream before this task ran. Reading reports that.
             RdmaPhase::Established | RdmaPhase::Over(_) => Poll::Ready(Ok(())),

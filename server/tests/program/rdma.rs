@@ -5,7 +5,7 @@ use crate::common::{Cluster, program};
 use seedfast_server::launcher::ChildProcess;
 use std::process::Command;
 
-const CANNOT_SEND: &str = "but cannot send; it has to be InfiniBand or RoCE";
+const CANNOT_SEND: &str = "but cannot send; use one with InfiniBand or RoCE";
 const SEND_FAILED: &str = "but its first send has failed";
 
 /// Starts three replicas on cards that have this fault.
@@ -37,6 +37,12 @@ fn falls_back(fault: &str, cause: &str) {
 #[test]
 fn a_card_that_refuses_sends_is_replaced_by_tcp() {
     falls_back("refused-send", CANNOT_SEND);
+}
+
+#[test]
+fn a_card_that_refuses_sends_rejects_requests_so_that_their_senders_fall_back() {
+    let log = start("refused-send", "prefer").wait_for_log(0, "card: the request is closed");
+    assert!(!log.contains("card: the request is accepted"), "{log}");
 }
 
 #[test]

@@ -2,21 +2,23 @@
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-enum { ADDRESS_RESOLVED = 0, ROUTE_RESOLVED = 2, ESTABLISHED = 9 };
+enum { ADDRESS_RESOLVED = 0, ROUTE_RESOLVED = 2, CONNECT_REQUEST = 4, ESTABLISHED = 9 };
 enum { DEVICE_FATAL = 8 };
 
 struct channel { int reader, writer; };
 struct id { void *verbs; struct channel *channel; void *context, *pair; char local[128], remote[128], rest[256]; };
-struct event { struct id *id, *listener; int kind, status; char rest[64]; };
+struct event { struct id *id, *listener; int kind, status; const char *greeting; unsigned char length; char rest[55]; };
 struct device_event { void *element; int kind; };
 struct completions { void *verbs; int ends[2]; };
 
 static int has_sent;
 static int device_events[2];
+static struct id *listener, *request;
 
 static int is_fault(const char *name) { return strcmp(getenv("FAULT"), name) == 0; }
 static int succeed(void) { return 0; }
@@ -26,8 +28,14 @@ static int post_send(void) {
     struct device_event fatal = {0, DEVICE_FATAL};
     has_sent = 1;
     if (is_fault("fatal-event") && write(device_events[1], &fatal, sizeof fatal) < 0) return errno;
-    /* The drivers of iWARP refuse a send with immediate data. */
-    return is_fault("refused-send") ? EINVAL : 0;
+    if (!is_fault("refused-send")) return 0;
+    /* The drivers of iWARP refuse a send with immediate data. After the first one, a peer asks for a stream. */
+    if (!request) {
+        struct event event = {request = malloc(sizeof *request), listener, CONNECT_REQUEST, 0, "seedfast stream 1", 17};
+        *request = *listener;
+        if (write(listener->channel->writer, &event, sizeof event) < 0) abort();
+    }
+    return EINVAL;
 }
 
 /* An ibv_context: the device, the table of operations, and two descriptors. */
@@ -53,6 +61,9 @@ int rdma_bind_addr(struct id *id, void *address) { memcpy(id->local, address, 16
 int rdma_resolve_addr(struct id *id, void *from, void *to) { memcpy(id->remote, to, 16); return report(id, ADDRESS_RESOLVED); }
 int rdma_resolve_route(struct id *id) { return report(id, ROUTE_RESOLVED); }
 int rdma_connect(struct id *id) { has_sent = 0; return report(id, ESTABLISHED); }
+int rdma_listen(struct id *id) { listener = id; return 0; }
+int rdma_accept(void) { fputs("card: the request is accepted\n", stderr); return 0; }
+int rdma_destroy_id(struct id *id) { if (id == request) fputs("card: the request is closed\n", stderr); return 0; }
 int rdma_create_qp(struct id *id) { id->pair = id; return 0; }
 
 int rdma_get_cm_event(struct channel *channel, struct event **to) {
@@ -70,6 +81,6 @@ int ibv_get_cq_event(void) { errno = EAGAIN; return -1; }
 #define CREATES(name) void *name(void) { return calloc(1, 256); }
 #define SUCCEEDS(name) int name(void) { return 0; }
 CREATES(ibv_alloc_pd) CREATES(ibv_reg_mr) CREATES(ibv_create_cq)
-SUCCEEDS(rdma_destroy_id) SUCCEEDS(rdma_migrate_id) SUCCEEDS(rdma_set_option) SUCCEEDS(rdma_listen) SUCCEEDS(rdma_accept)
+SUCCEEDS(rdma_migrate_id) SUCCEEDS(rdma_set_option)
 SUCCEEDS(rdma_disconnect) SUCCEEDS(rdma_ack_cm_event) SUCCEEDS(rdma_destroy_qp) SUCCEEDS(ibv_free_device_list)
 SUCCEEDS(ibv_dealloc_pd) SUCCEEDS(ibv_dereg_mr) SUCCEEDS(ibv_destroy_cq) SUCCEEDS(ibv_ack_cq_events) SUCCEEDS(ibv_ack_async_event)
