@@ -46,7 +46,7 @@ impl TypedService for Watcher {
         match request {
             WatcherRequest::Read(nodes) if nodes.contains(node) => cx.respond(reply, &node.0),
             WatcherRequest::Write => cx.respond(reply, &node.0),
-            WatcherRequest::Slow(millis) => _ = self.slow.add(reply, Duration::from_millis(millis), cx),
+            WatcherRequest::Slow(millis) => self.slow.add(reply, Duration::from_millis(millis), cx),
             WatcherRequest::Read(_) | WatcherRequest::Watch | WatcherRequest::Lock => {}
         }
     }

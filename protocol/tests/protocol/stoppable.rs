@@ -7,6 +7,7 @@ use crate::processes::{Running, Site};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use seedfast_node::launcher::signal;
 use seedfast_protocol::prelude::*;
+use seedfast_testkit::skip::leave_out;
 use std::fs;
 use std::time::{Duration, SystemTime};
 
@@ -91,7 +92,7 @@ fn only_the_certificates_on_the_path_of_a_chain_expire() {
         |parts: &[String]| fs::write(site.path("chain"), parts.concat() + &key.serialize_pem()).unwrap();
     fs::write(site.path("authority"), root(far)).unwrap();
     if site.client().with_credentials(Some(&site.path("authority")), None).is_err() {
-        return println!("left out: this build has no TLS");
+        return leave_out("this build has no TLS");
     }
     write_chain(&[leaf(0), middle(past), middle(now + DAY), middle(middle_expiry), root(past)]);
     let flags = "--peer-ca authority --peer-cert chain --peer-key chain --tls-cert chain --tls-key chain";

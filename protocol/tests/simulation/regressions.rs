@@ -129,7 +129,7 @@ fn related_runs_decide_the_fix_of_a_rare_bug() {
     find_and_shrink();
     let verdict = command(unlucky(true, 1), "fixed --variations 1", "small.repro", 1);
     assert!(verdict.contains("but a variation of it does"), "{verdict}");
-    // The jobs share the time for optional runs, so many end those soon. The runs that the verdict needs have ten minutes.
+    // The time for optional runs is divided by `--jobs`. The runs that the verdict needs have ten minutes.
     let verdict = command(unlucky(false, 1), "fixed --variations 1 --jobs 16", "small.repro", 0);
     assert!(verdict.contains("variations of the shrunk failure held"), "{verdict}");
 }

@@ -64,7 +64,7 @@ fn the_unit_of_a_crate_is_confined_like_that_of_the_store_and_systemd_accepts_it
     let store = include_str!("../../../deploy/systemd/seedfast-kv.service");
     assert!(unit.ends_with(&store[store.find("LimitNOFILE").unwrap()..]), "{unit}");
 
-    scratch.put("my-store.service", &unit.replace("/usr/local/bin/my-store", "/bin/true"));
+    scratch.put("my-store.service", unit.replace("/usr/local/bin/my-store", "/bin/true"));
     let Ok(verified) =
         Command::new("systemd-analyze").args(["verify", &scratch.file("my-store.service")]).output()
     else {

@@ -276,11 +276,13 @@ fn wrong_usage_prints_one_sentence_and_gives_exit_code_2() {
 
 #[test]
 fn a_time_limit_ends_a_campaign_without_seeds_to_end_it() {
-    let run_for = |limit| json(&["run", "pings", "--for", limit, "--json", "--jobs", "2"]);
+    let runs_a_seed = |limit| {
+        let (code, found) = json(&["run", "pings", "--for", limit, "--json", "--jobs", "2"]);
+        assert_eq!(code, 0, "{found}");
+        found["seeds"].as_u64() > Some(0)
+    };
     // A busy machine may complete no seed within a short limit.
-    let mut campaigns = ["300ms", "3s", "30s"].into_iter().map(run_for);
-    let (code, found) = campaigns.find(|(_, found)| found["seeds"].as_u64() > Some(0)).expect("a seed runs");
-    assert_eq!(code, 0, "{found}");
+    assert!(["300ms", "3s", "30s"].into_iter().any(runs_a_seed));
 }
 
 #[test]
