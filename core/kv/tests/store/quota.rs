@@ -6,7 +6,7 @@ use seedfast_core::client::{NEAR_QUOTA, OVER_QUOTA, Response, Status, Verb};
 use seedfast_core::codec::Malformed;
 use seedfast_core::journal::{Layout, Options};
 use seedfast_core::machine::{Buffered, Chunk, ChunkedMachine};
-use seedfast_core::paxos::{QuotaStatus, founding};
+use seedfast_core::paxos::{Config, QuotaStatus, founding};
 use seedfast_core::{Duration, Geometry, NodeId, SessionId, WallTime};
 use seedfast_kv::{Limits, Store};
 use seedfast_testkit::cluster::{CLUSTER, GROUP, TestCluster};
@@ -62,7 +62,17 @@ struct SmallGroup<M>(TestCluster<M>);
 
 impl<M: ChunkedMachine + Default> SmallGroup<M> {
     fn new() -> Self {
+        Self::with_session_bytes(0)
+    }
+
+    /// Returns a group whose sessions may keep more replies than the quota reserves for them.
+    fn with_long_replies() -> Self {
+        Self::with_session_bytes(Config::USUAL_SESSION_BYTES)
+    }
+
+    fn with_session_bytes(bytes: u32) -> Self {
         SmallGroup(TestCluster::on(3, DEVICE, &LAYOUT, |config| {
+            config.session_bytes = bytes;
             config.batch_bytes = 8 << 10;
             config.window = 4;
             config.piece_bytes = 8 << 10;
@@ -170,7 +180,7 @@ fn commands_count_while_a_slow_leader_measures() {
 
 #[test]
 fn replies_that_sessions_keep_count() {
-    let mut group = SmallGroup::<Store>::new();
+    let mut group = SmallGroup::<Store>::with_long_replies();
     assert!(group.admits(&set(0)));
     let refused = (0..64).find(|_| {
         let session = group.call(Verb::OpenSession, SessionId::NONE, &[]).expect("a session is opened");
@@ -181,7 +191,7 @@ fn replies_that_sessions_keep_count() {
 
 #[test]
 fn new_sessions_do_not_take_a_full_state_beyond_its_area() {
-    let mut group = SmallGroup::<Store>::new();
+    let mut group = SmallGroup::<Store>::with_long_replies();
     assert!(group.admits(&set(0)));
     let open = |group: &mut SmallGroup<Store>| group.call(Verb::OpenSession, SessionId::NONE, &[]);
     // These replies use up the part of the reserve that would hold all sessions.
