@@ -43,7 +43,7 @@ const SPIN: Duration = Duration::from_millis(1);
 const RELISTEN: Duration = Duration::from_secs(1);
 /// How long a listener rejects streams after a refused send. It covers the next dial of each peer. Without an end, nodes
 /// that have each had one refusal would reject each other for ever.
-const REJECTING: Duration = Duration::from_secs(10);
+const REJECTION_PERIOD: Duration = Duration::from_secs(10);
 
 /// What the RDMA connections of a runtime have done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -226,7 +226,11 @@ pub(crate) async fn connect(machine: &Rc<Machine>, address: &str) -> Result<Rdma
         let stream = RdmaStream::open(machine, id, true)?;
         poll_fn(|cx| stream.poll_established(cx)).await.map(|()| stream)
     };
-    connected.await.map_err(|why| explain_rdma(address, &why))
+    connected.await.map_err(|why| explain_rdma(&[RDMA_PREFIX, address].concat(), &why))
+}
+
+fn accepts_streams(send_refused_at: Option<Instant>, now: Instant) -> bool {
+    send_refused_at.is_none_or(|at| at + REJECTION_PERIOD < now)
 }
 
 #[derive(Default)]
@@ -265,7 +269,7 @@ impl RdmaListener {
                     let _ = grant::accept(&host, request, region);
                 } else if greeting.starts_with(stream::PROTOCOL)
                     // The requester cannot see that this end refuses to send, but it falls back after a rejection.
-                    && host.send_refused_at.get().is_none_or(|at| at + REJECTING < host.monotonic())
+                    && accepts_streams(host.send_refused_at.get(), host.monotonic())
                     && accepted.borrow().streams.len() < MOST_WAITING
                     && let Ok(stream) = RdmaStream::open(&host, request, false)
                 {
@@ -290,5 +294,17 @@ impl RdmaListener {
 impl Drop for RdmaListener {
     fn drop(&mut self) {
         self.machine.end(self.task);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_send_rejects_streams_only_for_a_while() {
+        let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
+        assert!(accepts_streams(None, at(0)));
+        assert_eq!([5, 15, 16].map(|now| accepts_streams(Some(at(5)), at(now))), [false, false, true]);
     }
 }

@@ -65,3 +65,8 @@ fn a_replica_that_requires_rdma_names_the_card_as_the_cause() {
     let log = start("refused-send", "require").wait_for_log(0, CANNOT_SEND);
     assert!(!log.contains("--peer-secret-file") && !log.contains("uses TCP"), "{log}");
 }
+
+#[test]
+fn a_rejected_replica_names_the_card_of_its_peer_as_a_cause() {
+    start("rejected", "require").wait_for_log(0, "listens there, and can send over RDMA");
+}

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { ADDRESS_RESOLVED = 0, ROUTE_RESOLVED = 2, CONNECT_REQUEST = 4, ESTABLISHED = 9 };
+enum { ADDRESS_RESOLVED = 0, ROUTE_RESOLVED = 2, CONNECT_REQUEST = 4, REJECTED = 8, ESTABLISHED = 9 };
 enum { DEVICE_FATAL = 8 };
 
 struct channel { int reader, writer; };
@@ -60,7 +60,7 @@ int rdma_create_id(struct channel *channel, struct id **id) { (*id = calloc(1, s
 int rdma_bind_addr(struct id *id, void *address) { memcpy(id->local, address, 16); id->verbs = &verbs; return 0; }
 int rdma_resolve_addr(struct id *id, void *from, void *to) { memcpy(id->remote, to, 16); return report(id, ADDRESS_RESOLVED); }
 int rdma_resolve_route(struct id *id) { return report(id, ROUTE_RESOLVED); }
-int rdma_connect(struct id *id) { has_sent = 0; return report(id, ESTABLISHED); }
+int rdma_connect(struct id *id) { has_sent = 0; return report(id, is_fault("rejected") ? REJECTED : ESTABLISHED); }
 int rdma_listen(struct id *id) { listener = id; return 0; }
 int rdma_accept(void) { fputs("card: the request is accepted\n", stderr); return 0; }
 int rdma_destroy_id(struct id *id) { if (id == request) fputs("card: the request is closed\n", stderr); return 0; }
