@@ -139,7 +139,13 @@ fn decode(bytes: &[u8]) -> Result<ShutdownCounts, UnusableIdentity> {
         let (dimm, count) = line.strip_prefix("dimm ")?.rsplit_once(": ")?;
         Some((dimm.to_owned(), count.parse().ok()?))
     };
-    FORMAT.verify(bytes)?.lines().skip(2).map(entry).collect::<Option<_>>().ok_or(UnusableIdentity::Unknown)
+    // Collecting would sort, and users' sorts of such pairs would link to the unoptimised code of this crate.
+    let mut counts = ShutdownCounts::new();
+    for line in FORMAT.verify(bytes)?.lines().skip(2) {
+        let (dimm, count) = entry(line).ok_or(UnusableIdentity::Unknown)?;
+        counts.insert(dimm, count);
+    }
+    Ok(counts)
 }
 
 fn attribute(path: &Path) -> Option<String> {
@@ -160,7 +166,7 @@ fn regions_of(device: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns the counts of those DIMMs of a region that have one.
-fn counts_of(region: &Path) -> ShutdownCounts {
+fn counts_of(region: &Path) -> Vec<(String, u64)> {
     // Each mapping is `nmem0,OFFSET,LENGTH,POSITION`.
     let mappings =
         (0..).map_while(|index| Some((index, attribute(&region.join(format!("mapping{index}")))?)));
