@@ -1,6 +1,7 @@
 //! `serve --record`, and `replay` and `show` of what it writes.
 
 use crate::connections::{framed, send};
+use crate::monitoring::{METRICS, metric, wait_until_has, when_ready};
 use crate::processes::{Request, Site, Tally, wait_for};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use seedfast_boundary::{
@@ -193,6 +194,20 @@ fn a_long_turn_is_the_same_although_the_next_block_does_not_fit() {
     let _stream = send(site.port + 1000, &framed(&requests));
     node.ends(3, "halted");
     site.expect("replay all", 0, "SAME  all/n0-000001.rec  (its end is missing)");
+}
+
+#[test]
+fn only_a_recording_that_has_begun_is_reported_as_ended() {
+    let plain = Site::new();
+    let node = plain.serve(0, METRICS);
+    assert_eq!(metric(&when_ready(&node), "seedfast_recording_ended"), 0.0);
+
+    let site = Site::new();
+    let node = site.serve(0, &format!("{METRICS} --record all --record-limit 1MiB"));
+    let address = when_ready(&node);
+    assert_eq!(metric(&address, "seedfast_recording_ended"), 0.0);
+    let _stream = send(site.port + 1000, &framed(&[Request::Length("x".repeat(1 << 20))]));
+    wait_until_has(&address, "/metrics", "\nseedfast_recording_ended 1");
 }
 
 #[test]
