@@ -48,19 +48,16 @@
 //!
 //! ## Threads
 //!
-//! `docs/simulating/programs.md` lists where each language is preempted. A program that embeds Java, Python, Node or
-//! Ruby is preempted as that runtime is. Reports show the source line of a switch for Go, and for C, C++ and Rust with
-//! debug information.
+//! `docs/simulating/programs.md` lists where each language is preempted.
 //!
 //! A preempted thread is held for up to 4 ms. Holds become far shorter after the heal, so that correct programs meet
 //! their timeouts. They are also shorter while they add up to more than about a tenth of the program's time.
 //! `without = ["preemption"]` turns them off. Frequent atomic instructions are exempt from preemption for a while,
-//! because each breakpoint costs a signal. Atomic loads and release stores count as plain, and so do Java's `volatile`
-//! fields.
+//! because each breakpoint costs a signal. Atomic loads and release stores count as plain.
 //!
 //! With `preempt_by_steps = true`, a program's threads are instead held for 8 ms after a drawn number of instructions.
 //! That also reaches plain loads and stores, but seldom hits a short race outside a loop, and adds about a second to
-//! each seed. In Python it misses most races that lie over 64,000 instructions after a system call.
+//! each seed.
 //!
 //! A program's only thread cannot be held, so a calibration loop that enlarges its work until it takes over a
 //! millisecond is a `spin`. A loop that polls a variable and counts its rounds may wait about 15 simulated seconds for
@@ -90,7 +87,7 @@
 //! Resident memory is always 16 MiB, and the load, page faults and context switches are zero. All children count as the
 //! main thread's.
 //!
-//! A program's output is a pipe, but `script`, `expect` or Python's `pty` can create a terminal. Terminals have the
+//! A program's output is a pipe, but tools such as `script` or `expect` can create a terminal. Terminals have the
 //! line discipline, a window size, job control and hang-ups. Bytes pass without delay, and each direction buffers 20
 //! KiB.
 //!
