@@ -1,4 +1,4 @@
-/* Stands in for librdmacm.so.1 with a card whose connections open at once and carry nothing. FAULT selects how a send fails. */
+/* Stands in for librdmacm.so.1 with a card that carries nothing. FAULT selects how a connection or a send fails. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
