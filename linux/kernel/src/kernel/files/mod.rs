@@ -88,7 +88,7 @@
 //! and names the missing sync. Other seeds may still fail on ext4.
 //!
 //! An exploration covers the unsynced boot unless `durable_boot` is `true`. On a node with a container image, the boot
-//! is always durable. The caches of runtimes and test runners, such as `.pyc` files, are never torn.
+//! is always durable. The caches of runtimes and test runners, such as files of bytecode, are never torn.
 //!
 //! The times in the table follow Linux's default write-back. On ext4, a file that was renamed over another is complete
 //! after 10 s. If a write-back fails, the next sync of the file reports `EIO`.
