@@ -26,6 +26,8 @@ pub fn run(packages: &Path, directory: &Path, program: &Path) -> TortureResult {
         ))?;
         serve(guest, node)?;
     }
+    // A cluster forms only when all of its founders have met.
+    call(guest, "Get(0)", "Value(None)")?;
     for node in NODES {
         guest.kill(node + 1)?;
         for key in node * WRITES_PER_ROUND..(node + 1) * WRITES_PER_ROUND {
