@@ -11,6 +11,9 @@ use std::rc::Rc;
 const MAX_NAME: usize = 64;
 /// Maximum number of bytes of a text. Real values may have megabytes.
 const MAX_TEXT: usize = 1000;
+/// Maximum number of bytes of a text before masking. A cut can hide a secret from the mask, so this one lies far
+/// beyond [`MAX_TEXT`], and is exported only if masking removes most of the text.
+const MAX_UNMASKED_TEXT: usize = 8 * MAX_TEXT;
 
 /// What an export contains of described values.
 pub enum LabelPolicy {
@@ -31,7 +34,8 @@ pub struct SpanLabel {
 
 impl SpanLabel {
     pub(super) fn new(name: impl Into<Cow<'static, str>>, text: Option<String>) -> Self {
-        SpanLabel { name: name.into(), text: text.map(clipped), encoded: OnceCell::new() }
+        let text = text.map(|text| clipped(text, MAX_UNMASKED_TEXT));
+        SpanLabel { name: name.into(), text, encoded: OnceCell::new() }
     }
 }
 
@@ -49,9 +53,9 @@ pub fn storage_name(operation: &EventKind<'_>) -> &'static str {
     }
 }
 
-fn clipped(mut text: String) -> String {
-    if text.len() > MAX_TEXT {
-        text = format!("{}..", &text[..text.floor_char_boundary(MAX_TEXT)]);
+fn clipped(mut text: String, length: usize) -> String {
+    if text.len() > length {
+        text = format!("{}..", &text[..text.floor_char_boundary(length)]);
     }
     text
 }
@@ -86,6 +90,19 @@ impl LabelPolicy {
     /// Returns the masked text of a label.
     pub(super) fn text<'a>(&self, label: &'a SpanLabel) -> Option<&'a JsonString> {
         let (LabelPolicy::Values(mask), Some(text)) = (self, &label.text) else { return None };
-        Some(label.encoded.get_or_init(|| JsonString::new(&mask(text))))
+        Some(label.encoded.get_or_init(|| JsonString::new(&clipped(mask(text), MAX_TEXT))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_at_the_cut_of_a_text_is_masked() {
+        let policy = LabelPolicy::Values(|text| text.replace("long secret", "***"));
+        let before = "a".repeat(MAX_TEXT - 5);
+        let label = policy.label(Some(format!("{before}long secret and more")), "request");
+        assert_eq!(policy.text(&label), Some(&JsonString::new(&format!("{before}*** a.."))));
     }
 }

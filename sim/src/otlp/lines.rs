@@ -18,6 +18,7 @@ const MAX_LINE_BYTES: usize = 2 << 20;
 pub(super) const MAX_EVENTS: usize = 128;
 
 /// A string with the quotes and the escapes of JSON.
+#[cfg_attr(test, derive(Debug, PartialEq))]
 pub(super) struct JsonString(String);
 
 impl JsonString {
