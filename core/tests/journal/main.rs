@@ -3,7 +3,6 @@
 mod image;
 mod large_areas;
 mod log_rows;
-mod properties;
 mod read_ahead;
 mod reads;
 mod rows;

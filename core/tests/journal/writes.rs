@@ -7,9 +7,8 @@ use seedfast_core::storage::{Durability, Failure, Step};
 use seedfast_core::{Completion, Geometry};
 use seedfast_testkit::journal::{JournalHost, Recovered};
 
-pub(crate) const DISK: Options = Options { copy: 512, area: 2048, segment: 2048, segments: 4 };
-pub(crate) const NVM: Options = Options { copy: 256, area: 512, segment: 512, segments: 4 };
-pub(crate) const TINY_DISK: Options = Options { copy: 512, area: 512, segment: 512, segments: 2 };
+const DISK: Options = Options { copy: 512, area: 2048, segment: 2048, segments: 4 };
+const NVM: Options = Options { copy: 256, area: 512, segment: 512, segments: 4 };
 
 pub(crate) fn start(device: &mut JournalHost) -> Recovered {
     device.recover().unwrap_or_else(|refusal| panic!("refused: {refusal}"))
