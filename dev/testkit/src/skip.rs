@@ -10,8 +10,7 @@
 )]
 
 use std::io::{self, Write};
-use std::process::{self, Command};
-use std::sync::{Once, OnceLock};
+use std::sync::OnceLock;
 use std::{env, thread};
 
 /// Reports that the calling test is left out. The test has to return afterwards.
@@ -32,21 +31,6 @@ macro_rules! needs_io_uring {
 #[doc(hidden)]
 pub fn without_io_uring() -> bool {
     io_uring_refusal().inspect(|reason| leave_out(reason)).is_some()
-}
-
-/// If the kernel refuses `io_uring`, reports all selected tests of this program, and ends it successfully. This is for
-/// helpers that nearly all tests of a program need, because a helper cannot make its caller return.
-pub fn all_without_io_uring() {
-    static REPORTED: Once = Once::new();
-    let Some(reason) = io_uring_refusal() else { return };
-    // The other tests wait here, so that none fails meanwhile.
-    REPORTED.call_once(|| {
-        let program = env::current_exe().expect("this program has a path");
-        let listed = Command::new(program).args(env::args_os().skip(1)).arg("--list").output();
-        let listed = String::from_utf8(listed.expect("this program starts").stdout).expect("names are text");
-        listed.lines().filter_map(|line| line.strip_suffix(": test")).for_each(|test| report(test, reason));
-        process::exit(0)
-    });
 }
 
 /// Reports that a test is left out, for a harness whose threads are not named after their tests.
