@@ -140,7 +140,7 @@ impl Extension for CoreCommand {
         explore::replay(&case, console).map(Some)
     }
 
-    fn show(options: &Show, console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
+    fn export_traces(options: &Show, console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
         recording::export_traces(options, console)
     }
 

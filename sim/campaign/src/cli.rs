@@ -149,7 +149,7 @@ pub trait Extension: Subcommand {
     }
 
     /// Exports the traces of this extension's files and returns the exit code; `None` if the options name no such file.
-    fn show(_options: &Show, _console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
+    fn export_traces(_options: &Show, _console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
         Ok(None)
     }
 
@@ -317,7 +317,7 @@ fn run_common<E: Extension>(
             }
             shrink::shrink(scenarios, options, console)
         }),
-        CliCommand::Show(command) => command.run(|options| match E::show(options, console)? {
+        CliCommand::Show(command) => command.run(|options| match E::export_traces(options, console)? {
             Some(code) => Ok(code),
             None => show::show(scenarios, options, console),
         }),
