@@ -7,7 +7,7 @@ mod observation;
 use crate::context::storms::StormThreshold;
 use crate::costs::NodeTraffic;
 use crate::evidence::Evidence;
-use crate::failure::FailureRecord;
+use crate::failure::{FailureRecord, NamedRequest};
 use crate::host::ProcessHost;
 use crate::otlp::ExportDecoder;
 use crate::schedule::Fault;
@@ -272,6 +272,11 @@ pub trait Scene {
     /// Returns the record of the first violation that the scene has reported, and those of what it found with it.
     fn take_failures(&mut self) -> Vec<FailureRecord> {
         Vec::new()
+    }
+
+    /// Returns the request whose response has caused the first violation, if its record names no operations.
+    fn rejected_request(&self) -> Option<NamedRequest> {
+        None
     }
 
     /// Returns lines for the report of any failure, including a panic. Each begins with a line break.

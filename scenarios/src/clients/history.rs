@@ -6,6 +6,7 @@
 
 use crate::words::Notation;
 use seedfast_core::NodeId;
+use seedfast_core::paxos::observe::CommandSeen;
 use std::fmt::{self, Write as _};
 
 /// A key of the workload: a list that only grows, or a register.
@@ -176,6 +177,8 @@ pub struct Operation {
     pub node: Option<NodeId>,
     /// Why it ended without a reply of the store, if it did.
     pub cause: Option<Cause>,
+    /// The number of its client and the name of its request. A request in RESP has no name.
+    pub request: Option<(u8, CommandSeen)>,
 }
 
 impl Operation {
@@ -230,8 +233,8 @@ impl History {
     pub fn invoke(&mut self, time: u64, process: u64, key: Key, function: Function) -> OperationIndex {
         let operation = OperationIndex(self.operations.len() as u32);
         let invoked = self.entries.len() as u32;
-        let (ended, node, cause) = (None, None, None);
-        self.operations.push(Operation { process, key, function, invoked, ended, node, cause });
+        let (ended, node, cause, request) = (None, None, None, None);
+        self.operations.push(Operation { process, key, function, invoked, ended, node, cause, request });
         self.entries.push(HistoryEntry { time, operation, end: false });
         operation
     }
@@ -241,6 +244,22 @@ impl History {
         let number = self.commands.len() as u32;
         self.commands.push(command.to_vec());
         self.invoke(time, process, Key::Store, Function::Command { number })
+    }
+
+    /// Records which client sends the request of an operation, and under which name.
+    pub(crate) fn name(&mut self, operation: OperationIndex, client: u8, command: CommandSeen) {
+        self.operations[operation.0 as usize].request = Some((client, command));
+    }
+
+    /// Returns the history as it was after the entry with this number.
+    pub(crate) fn until(&self, last: u32) -> History {
+        let mut earlier = self.clone();
+        earlier.entries.truncate(last as usize + 1);
+        earlier.operations.retain(|operation| operation.invoked <= last);
+        for operation in &mut earlier.operations {
+            operation.ended.take_if(|(entry, _)| *entry > last);
+        }
+        earlier
     }
 
     /// Records, before an operation ends, the node that it was last sent to, and why there is no reply, if there is

@@ -13,7 +13,8 @@ use seedfast_core::{Geometry, Incarnation, Instant, NodeId, Process, Start, paxo
 use seedfast_runtime_sim::{AsyncClient, AsyncNode};
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Damage, Formatted, Plan, Progress, Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, Damage, Formatted, NamedRequest, Plan, Progress, Scene, Seen,
+    Violation,
 };
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -234,6 +235,10 @@ impl Scene for FullStack {
 
     fn finish(&mut self, at: Instant) -> Result<(), Violation> {
         self.inner.borrow_mut().finish(at)
+    }
+
+    fn rejected_request(&self) -> Option<NamedRequest> {
+        self.inner.borrow().rejected_request()
     }
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {

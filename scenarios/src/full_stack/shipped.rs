@@ -163,6 +163,7 @@ async fn carry_out<R: Runtime>(
     };
     let call = caller.call(verb, &payload, until, |verb, session, sequence| {
         let command = CommandSeen { session, sequence };
+        record.scene.borrow_mut().name_request(index, record.client, command);
         // The oracles get each name once, and none of a read outside the log, which no replica reports.
         if verb != Verb::Query && last.replace(command) != Some(command) {
             let payload = if verb == Verb::OpenSession { Vec::new() } else { payload.clone() };

@@ -19,8 +19,8 @@ use seedfast_core::{
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, Fault, Formatted, Plan, PlanNumbers, Probe,
-    Progress, Scenario, Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, Fault, Formatted, NamedRequest, Plan,
+    PlanNumbers, Probe, Progress, Scenario, Scene, Seen, Violation,
 };
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -222,6 +222,14 @@ impl Scene for GroupsScene {
     fn finish(&mut self, at: Instant) -> Result<(), Violation> {
         (0..self.scenes.len())
             .try_for_each(|group| self.scenes[group].finish(at).map_err(|found| self.blame(group, found)))
+    }
+
+    fn rejected_request(&self) -> Option<NamedRequest> {
+        let request = self.scenes[self.exported].rejected_request()?;
+        Some(NamedRequest {
+            client: request.client * self.scenes.len() as u8 + self.exported as u8,
+            ..request
+        })
     }
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {

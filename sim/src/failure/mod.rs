@@ -3,6 +3,7 @@
 pub(crate) mod program_error;
 pub(crate) mod sentence;
 
+use crate::otlp::RequestKey;
 use crate::scene::Violation;
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +79,15 @@ pub struct NamedOperation {
     pub completed: Option<u64>,
 }
 
+/// The request of an operation. Unlike times, its key tells the operations of a pipeline apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NamedRequest {
+    /// The number of its client.
+    pub client: u8,
+    /// What all its attempts have in common.
+    pub key: RequestKey,
+}
+
 /// A transaction of a cycle, with its dependency on the next one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CycleLink {
@@ -111,6 +121,9 @@ pub struct FailureRecord {
     pub lines: Vec<QuotedLine>,
     /// The operations that conflict.
     pub operations: Vec<NamedOperation>,
+    /// [The request](crate::Scene::rejected_request) whose response is wrong. Only the export of traces reads it.
+    #[serde(skip)]
+    pub request: Option<NamedRequest>,
     /// The cycle that the first operations form, in their order.
     pub cycle: Vec<CycleLink>,
     /// Texts of the user's programs or judges that contain the offending values.

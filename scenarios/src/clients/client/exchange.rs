@@ -3,7 +3,7 @@
 use super::attempts::cause_of;
 use super::call::{Call, CallKind};
 use super::operations::PlannedOperation;
-use super::{Answered, ClientRole, ClientTurn, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient};
+use super::{Answered, ClientRole, ClientTurn, Ledger, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient};
 use crate::history::{Cause, Key, OperationEnd};
 use crate::oracles::staleness;
 use seedfast_core::client::{OVER_QUOTA, Response, Status, TIME_UNKNOWN, Verb};
@@ -48,6 +48,9 @@ impl WorkloadClient {
         }
         call.send(to, acknowledged, turn.out);
         let operation = call.recorded.map(|(operation, _)| operation);
+        if let Some(operation) = operation.filter(|_| !self.anonymous) {
+            turn.ledger.history.name(operation, self.number as u8, call.command());
+        }
         turn.ledger.attempts.sent(self.number, to, turn.now, operation);
         // Responses may take longer than the first attempt waits for them.
         let call = &self.calls[index];
@@ -87,7 +90,7 @@ impl WorkloadClient {
         {
             // The history is checked for linearizability, so it must not contain this result.
             Ok(()) => self.finish(index, OperationEnd::Fail, Some(Cause::StaleRead), turn),
-            Err(what) => self.violated("I37", turn.ledger, what),
+            Err(what) => self.reject(index, "I37", turn.ledger, what),
         }
     }
 
@@ -401,8 +404,13 @@ impl WorkloadClient {
                 turn.ledger.served += u64::from(is_command);
                 self.finish(index, end, None, turn);
             }
-            Err(what) if is_own => self.violated("I26", turn.ledger, what),
-            Err(what) => self.problem(turn.ledger, what),
+            Err(what) => self.reject(index, if is_own { "I26" } else { "reply" }, turn.ledger, what),
         }
+    }
+
+    /// Reports that the response to a call violates an invariant.
+    fn reject(&self, index: usize, invariant: &str, ledger: &mut Ledger, what: String) {
+        ledger.rejected.get_or_insert(self.calls[index].command());
+        self.violated(invariant, ledger, what);
     }
 }

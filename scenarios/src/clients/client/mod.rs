@@ -86,6 +86,8 @@ pub struct Ledger {
     pub served: u64,
     /// The first invalid response.
     pub problem: Option<Violation>,
+    /// The first request whose response a client or the scene has rejected.
+    pub rejected: Option<CommandSeen>,
 }
 
 /// The time of a client's turn, and where its records and outputs go.

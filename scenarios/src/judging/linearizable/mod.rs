@@ -14,7 +14,7 @@ mod calls;
 #[cfg(test)]
 mod tests;
 
-use crate::history::{History, Key};
+use crate::history::{History, Key, Operation};
 use calls::{list_calls, register_calls};
 use seedfast_harness::linearizable::check_register;
 use seedfast_harness::linearizable::general::{Finding, check};
@@ -78,6 +78,21 @@ pub fn judge(history: &History, sampled: impl Fn(Key) -> bool) -> Result<(), Vio
         }
     }
     Ok(())
+}
+
+/// Returns the operation with whose end a history stops being linearizable.
+pub(crate) fn first_illegal(history: &History) -> Option<&Operation> {
+    let is_legal = |last: &u32| {
+        let earlier = history.until(*last);
+        let keys: BTreeSet<Key> = earlier.operations().iter().map(|operation| operation.key).collect();
+        let mut registers = keys.into_iter().filter(|key| matches!(key, Key::Register(_)));
+        appends::judge(&earlier).is_ok()
+            && registers.all(|key| check_register(&register_calls(&earlier, key)) != Finding::NotLinearizable)
+    };
+    // Every prefix of a linearizable history is linearizable.
+    let numbers: Vec<u32> = (0..history.entries().len() as u32).collect();
+    let entry = history.entries().get(numbers.partition_point(is_legal))?;
+    Some(&history.operations()[entry.operation.0 as usize])
 }
 
 /// Judges a list by the search, which uses the longest read to cut off states that contradict it. An append in doubt

@@ -1,7 +1,7 @@
 //! Histories that must be accepted or refused, and thousands of random ones on which three checkers must agree.
 
 use super::calls::{list_calls, register_calls};
-use super::{appends, judge};
+use super::{appends, first_illegal, judge};
 use crate::history::{Function, History, Key, OperationEnd, OperationIndex, ReadValue};
 use seedfast_core::random::Random;
 use seedfast_harness::linearizable::general::{Finding, SequentialModel, check};
@@ -75,6 +75,19 @@ fn a_stale_read_is_refused() {
     Story::default().appended(1, 1).read(&[]).refused();
     Story::default().appended(1, 1).appended(2, 2).read(&[1]).refused();
     Story::default().appended(1, 1).read(&[1]).read(&[]).refused();
+}
+
+#[test]
+fn the_first_illegal_operation_is_the_stale_read() {
+    let mut list = Story::default();
+    list.appended(1, 1).read(&[1]).appended(2, 2).read(&[1]).read(&[1, 2]).read(&[]);
+    let mut register = Story::default();
+    register.register(Function::Write { value: 1 }, OperationEnd::Written).reads(Some(1)).reads(Some(1));
+    assert_eq!(first_illegal(&register.history), None);
+    register.reads(None).reads(Some(1));
+    for Story { history, .. } in [list, register] {
+        assert_eq!(first_illegal(&history), Some(&history.operations()[3]));
+    }
 }
 
 #[test]

@@ -68,6 +68,8 @@ pub struct ReferenceStore {
     reads: Vec<CommandSeen>,
     /// Responses received before their slot was observed as applied: the leader can crash between the two.
     early: Vec<Answered>,
+    /// The first request whose response differed from the copy's.
+    pub(crate) rejected: Option<CommandSeen>,
     /// The last value with settings that a replica began to apply, and their version.
     upgrade: Option<(ValueId, u8)>,
     workload: Workload,
@@ -100,6 +102,7 @@ impl ReferenceStore {
             requests: BTreeMap::new(),
             reads: Vec::new(),
             early: Vec::new(),
+            rejected: None,
             workload: *workload,
             bytes: 0,
         }
@@ -161,7 +164,7 @@ impl ReferenceStore {
     pub fn answered(&mut self, answered: Answered) -> Verdict {
         self.reads.retain(|read| *read != answered.command);
         match self.judge(&answered) {
-            Some(verdict) => verdict,
+            Some(verdict) => verdict.inspect_err(|_| _ = self.rejected.get_or_insert(answered.command)),
             None => {
                 self.early.push(answered);
                 Ok(())
@@ -363,8 +366,9 @@ impl ReferenceStore {
     ///
     /// # Errors
     /// I24 if no slot of the log explains a response.
-    pub fn finish(&self) -> Verdict {
+    pub fn finish(&mut self) -> Verdict {
         self.early.iter().find(|answered| !self.is_only_decided(&answered.command)).map_or(Ok(()), |answered| {
+            self.rejected.get_or_insert(answered.command);
             broken(
                 "I24",
                 format!(

@@ -7,6 +7,7 @@
 mod configuration;
 mod devices;
 mod embedding;
+mod ledger;
 mod machine;
 mod watched;
 
@@ -17,8 +18,6 @@ use crate::client::operations::keys;
 use crate::client::{ClientRole, Ledger, WorkloadClient};
 use crate::deadlines::Deadlines;
 use crate::efficacy::{CRASH, EffectTracker, LEADER_CHANGE, REFUSAL};
-use crate::history::Key;
-use crate::linearizable;
 use crate::numbering::Numbering;
 use crate::old_device;
 use crate::oracles::calm::Calm;
@@ -38,16 +37,15 @@ use crate::traffic::ReplicaTraffic;
 use crate::unobserved::Compared;
 use crate::workload::Workload;
 use configuration::{BATCH_AND_COMMAND_HEADERS, check, region_of};
-use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::observe::HaltCause;
 use seedfast_core::paxos::{Ballot, Config};
 use seedfast_core::{
     Geometry, GroupId, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process, paxos,
 };
-use seedfast_sim::otlp::ExportDecoder;
+use seedfast_sim::otlp::{ExportDecoder, RequestKey};
 use seedfast_sim::{
-    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Plan, Progress,
-    Scene, Seen, Violation,
+    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, NamedRequest, Plan,
+    Progress, Scene, Seen, Violation,
 };
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -58,8 +56,6 @@ use watched::Watched;
 pub const GROUP: GroupId = GroupId(0);
 /// One run in `COMPARED` runs each replica a second time without observations.
 const COMPARED: u64 = 10;
-/// One seed in `SAMPLE` has one of its lists judged by the general linearizability search too.
-const SAMPLE: u64 = 16;
 /// Time between the heal and the probe's command, in nanoseconds.
 const PROBE_AFTER: u64 = 1_000_000;
 
@@ -209,43 +205,6 @@ impl PaxosScene {
         })
     }
 
-    /// Passes the ledger entries of a client's turn to the oracles.
-    fn settle(&mut self, client: usize, now: Instant) {
-        let probe = client + 1 == self.clients.len();
-        self.replay.now = now;
-        for sent in self.ledger.sent.drain(..) {
-            if sent.verb != Verb::Query {
-                self.judge.sent(sent.command);
-            }
-            if probe && sent.verb == Verb::Command {
-                self.judge.fresh(sent.command);
-            }
-            if let Err(violation) = self.replay.sent(sent, self.calm.and_then(|calm| calm.wall_time(now))) {
-                self.pending.get_or_insert(violation);
-            }
-        }
-        for answered in self.ledger.answered.drain(..) {
-            let is_carried_out = answered.status == Status::Done && self.replay.is_command(answered.command);
-            let acknowledged = if is_carried_out { self.judge.acknowledge(answered.command) } else { Ok(()) };
-            if let Err(violation) = acknowledged.and_then(|()| self.replay.answered(answered)) {
-                self.pending.get_or_insert(violation);
-            }
-        }
-        let served = core::mem::take(&mut self.ledger.served);
-        if let Err(violation) = self.judge.client_moved(now, self.ledger.in_flight > 0, served) {
-            self.pending.get_or_insert(violation);
-        }
-        if let Some(trouble) = self.ledger.problem.take() {
-            self.pending.get_or_insert(trouble);
-        }
-    }
-
-    /// Lets code that runs beside `client` write to the ledger, and judges what it wrote.
-    pub fn note(&mut self, client: ClientId, now: Instant, write: impl FnOnce(&mut Ledger)) {
-        write(&mut self.ledger);
-        self.settle(client.0.into(), now);
-    }
-
     /// The workload of the clients.
     pub fn workload(&self) -> &Workload {
         &self.workload
@@ -254,11 +213,6 @@ impl PaxosScene {
     /// The configuration of each replica.
     pub fn config(&self) -> &Config {
         &self.config
-    }
-
-    fn sampled(&self, key: Key) -> bool {
-        let list = (self.seed / SAMPLE % (self.workload.lists + 1)) as u16;
-        self.seed.is_multiple_of(SAMPLE) && key == Key::List(list)
     }
 
     fn pending(&mut self) -> Result<(), Violation> {
@@ -452,11 +406,17 @@ impl Scene for PaxosScene {
         if let Some(transfers) = &self.transfers {
             transfers.judge(self.ledger.attempts.all(), at)?;
         }
-        // A flush is not in the history of the keys that it removes. The log has been the witness of every read instead.
-        if self.workload.flush_percent > 0 {
-            return Ok(());
-        }
-        linearizable::judge(&self.ledger.history, |key| self.sampled(key))
+        self.judge_history()
+    }
+
+    fn rejected_request(&self) -> Option<NamedRequest> {
+        let command = self.ledger.rejected.or(self.replay.rejected)?;
+        let mut requests = self.ledger.history.operations().iter().filter_map(|operation| operation.request);
+        let (client, _) = requests.find(|(_, name)| *name == command)?;
+        Some(NamedRequest {
+            client,
+            key: RequestKey { session: command.session.0, sequence: command.sequence },
+        })
     }
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {
