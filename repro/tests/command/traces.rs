@@ -2,7 +2,12 @@
 
 use crate::fakes::{Ran, Scratch, read, read_text, seedfast_over};
 use crate::recording::recordings;
+use seedfast::Replicated;
+use seedfast_core::WallTime;
+use seedfast_core::codec::{Malformed, Reader};
+use seedfast_core::machine::StateMachine;
 use seedfast_testkit::otlp::{ExportedTrace, read_traces};
+use std::cell::Cell;
 
 fn show(operands: &[&str], out: &str) -> Ran {
     seedfast_over(&seedfast_scenarios::all(), &[&["show", "--otlp", out], operands].concat())
@@ -41,6 +46,58 @@ fn pipelined_replies_of_redis_are_paired_across_chunks() {
         echoes += 1;
     }
     assert!(echoes > 10, "{echoes}");
+}
+
+/// A counter whose queries read a cache that only a snapshot renews.
+#[derive(Default)]
+struct StaleCounter {
+    count: u64,
+    cached: Cell<u64>,
+}
+
+impl StateMachine for StaleCounter {
+    fn apply(&mut self, _: WallTime, _: &[u8], _: &mut Vec<u8>) {
+        self.count += 1;
+    }
+
+    fn query(&self, _: &[u8], reply: &mut Vec<u8>) {
+        reply.extend(self.cached.get().to_string().bytes());
+    }
+
+    fn snapshot(&self, bytes: &mut Vec<u8>) {
+        self.cached.set(self.count);
+        bytes.extend(self.count.to_le_bytes());
+    }
+
+    fn restore(bytes: &[u8]) -> Result<Self, Malformed> {
+        let count = Reader::new(bytes).u64()?;
+        Ok(StaleCounter { count, cached: count.into() })
+    }
+
+    fn digest(&self) -> u64 {
+        self.count
+    }
+}
+
+#[test]
+fn only_the_attempts_of_a_rejected_read_are_errors_although_all_reads_are_equal() {
+    let counter =
+        Box::leak(Box::new(Replicated::new("counter", StaleCounter::default, |_| "add", |_| "get")));
+    let scratch = Scratch::new("traces-errors");
+    let out = scratch.file("traces.jsonl");
+    for seed in ["1", "2", "3"] {
+        let ran = seedfast_over(&[&*counter], &["show", "counter", seed, "--otlp", &out]);
+        ran.exits(0).prints("that a judge has rejected");
+        let traces = read_traces(&out);
+        let errors: Vec<_> =
+            traces.iter().map(|trace| &trace.root).filter(|root| root.error().is_some()).collect();
+        let last = errors.last().unwrap();
+        let response = last.get("response").unwrap().strip_prefix("Done ").unwrap();
+        assert!(last.error().unwrap().contains(&format!("was {response}, but")), "{last:?}");
+        for attempt in &errors {
+            assert_eq!((&attempt.service, attempt.get("sequence")), (&last.service, last.get("sequence")));
+        }
+    }
 }
 
 #[test]

@@ -1,13 +1,24 @@
 //! Collects what processes pass to [`Outbox::describe_write`]. It is no part of the trace.
 
 use super::WorldContext;
+use crate::trace::TraceSink;
 use seedfast_boundary::{Input, Now, OperationId, Outbox, Process, described_writes};
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The index of a turn's event in the trace, an operation that the turn has submitted, and its description.
 pub type DescribedWrite = (u64, OperationId, String);
 
 impl WorldContext {
+    /// Passes the buffered records to a sink, and first offers it their described writes.
+    #[cold]
+    pub(crate) fn flush_trace(&mut self, sink: &mut dyn TraceSink) -> ControlFlow<()> {
+        if let Some(writes) = &mut self.writes {
+            sink.take_writes(writes);
+        }
+        self.trace.flush(sink)
+    }
+
     /// Runs the turn whose event is the last one of the trace.
     #[inline(always)]
     pub(crate) fn run_turn(

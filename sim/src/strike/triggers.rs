@@ -145,33 +145,47 @@ pub struct LateSelection {
     pub is_copy: bool,
 }
 
-/// Returns the strikes that triggers have fired in a run, after their numbers in its trace. Each has the time of its event
-/// and the duration that it really had.
-pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, Timed)> {
-    let mut fired: Vec<(u32, Nanos, PlannedStrike)> = Vec::new();
-    for event in events {
+/// Collects the strikes that triggers have fired in a run.
+#[derive(Default)]
+pub struct FiredStrikes(Vec<(u32, Nanos, PlannedStrike)>);
+
+impl FiredStrikes {
+    /// Adds the next event of the run.
+    pub fn add_event(&mut self, event: &Event<'_>) {
         let now = event.at.as_nanos();
         match event.what {
             EventKind::Fault { number, text, .. } => {
-                fired.extend(fired_strike(text).map(|strike| (number, now, strike)));
+                self.0.extend(fired_strike(text).map(|strike| (number, now, strike)));
             }
             EventKind::FaultEnded { number } => {
-                if let Some((_, began, strike)) = fired.iter_mut().find(|(own, ..)| *own == number) {
+                if let Some((_, began, strike)) = self.0.iter_mut().find(|(own, ..)| *own == number) {
                     strike.effect.durations_mut().into_iter().for_each(|lasts| *lasts = now - *began);
                 }
             }
             _ => {}
         }
     }
-    let entry = |(number, began, strike): (u32, Nanos, PlannedStrike)| {
-        let timed = match (&strike.moment, &strike.effect.parts()[..]) {
-            (Some(moment), _) => Timed { at: began - moment.delay - REACTION, fault: strike.into() },
-            (None, [only]) => Timed { at: began, fault: only.clone() },
-            (None, _) => Timed { at: began, fault: strike.into() },
+
+    /// Returns the strikes after their numbers in the trace. Each has the time of its event and the duration that it
+    /// really had.
+    pub fn into_faults(self) -> Vec<(u32, Timed)> {
+        let entry = |(number, began, strike): (u32, Nanos, PlannedStrike)| {
+            let timed = match (&strike.moment, &strike.effect.parts()[..]) {
+                (Some(moment), _) => Timed { at: began - moment.delay - REACTION, fault: strike.into() },
+                (None, [only]) => Timed { at: began, fault: only.clone() },
+                (None, _) => Timed { at: began, fault: strike.into() },
+            };
+            (number, timed)
         };
-        (number, timed)
-    };
-    fired.into_iter().map(entry).collect()
+        self.0.into_iter().map(entry).collect()
+    }
+}
+
+/// Returns [the strikes](FiredStrikes::into_faults) of a whole trace.
+pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, Timed)> {
+    let mut fired = FiredStrikes::default();
+    events.for_each(|event| fired.add_event(&event));
+    fired.into_faults()
 }
 
 /// Replaces the triggers of a schedule by the strikes that they have fired in its run. The run stays the same.

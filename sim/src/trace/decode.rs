@@ -35,6 +35,12 @@ impl<'a> TraceReader<'a> {
         Ok(TraceReader { fields, index: 0, failed: false, seed, nodes, clients, turn })
     }
 
+    /// Returns the reader of the next piece of a trace whose pieces end with records. Offsets count within a piece.
+    pub fn continued<'b>(&self, piece: &'b [u8]) -> TraceReader<'b> {
+        let TraceReader { index, failed, seed, nodes, clients, turn, .. } = *self;
+        TraceReader { fields: Reader::new(piece), index, failed, seed, nodes, clients, turn }
+    }
+
     /// The seed of the run.
     pub fn seed(&self) -> u64 {
         self.seed

@@ -1,11 +1,15 @@
 //! Destinations for the bytes of a trace, besides its hash.
 
+use crate::context::writes::DescribedWrite;
 use std::ops::ControlFlow;
 
-/// Receives the trace in large pieces, whose boundaries have no meaning.
+/// Receives the trace in large pieces. A world ends each with a record, but an executor may cut them anywhere.
 pub trait TraceSink {
     /// Receives the next bytes. `Break` stops the run.
     fn write(&mut self, bytes: &[u8]) -> ControlFlow<()>;
+
+    /// Takes the [described writes](crate::with_described_writes) of the next piece, or leaves them to the world.
+    fn take_writes(&mut self, _writes: &mut Vec<DescribedWrite>) {}
 
     /// Whether the bytes are discarded, so that a run in another process need not send them.
     fn discards(&self) -> bool {

@@ -44,13 +44,24 @@ impl Descriptions {
 
     /// Adds the writes that the processes described during the run.
     pub(crate) fn with_writes(mut self, writes: Vec<DescribedWrite>) -> Self {
+        self.add_writes(writes);
+        self
+    }
+
+    /// Adds the writes of further turns.
+    pub(crate) fn add_writes(&mut self, writes: Vec<DescribedWrite>) {
         for (turn, op, text) in writes {
             match op {
                 LIBRARY_LINE => self.library_lines.entry(turn).or_default().push(one_line(&text)),
                 _ => _ = self.writes.insert((turn, op), clipped(&text, MAX_VALUE_WIDTH)),
             }
         }
-        self
+    }
+
+    /// Discards the writes and the lines of all turns but these.
+    pub(crate) fn retain_turns(&mut self, turns: &[u64]) {
+        self.writes.retain(|(turn, _), _| turns.contains(turn));
+        self.library_lines.retain(|turn, _| turns.contains(turn));
     }
 
     /// Asks `node` before the others, because a node of another type may decode the same bytes as another value.

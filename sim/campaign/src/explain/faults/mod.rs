@@ -8,6 +8,7 @@ mod ranking;
 mod sentences;
 mod settings;
 mod stops;
+mod tracker;
 
 pub(crate) use lasting::{clock_corrections, wrong_clocks};
 pub(crate) use ranking::{FailureClue, is_same_kind, most_relevant};
@@ -15,21 +16,18 @@ pub use sentences::FaultWording;
 pub(crate) use sentences::{of_disk, of_network};
 pub(crate) use settings::{is_fault_setting, of_setting};
 pub(crate) use stops::StopCause;
+pub(crate) use tracker::FaultTracker;
 
 use crate::base::duration::approximate;
 use crate::run::events;
-use delivery::FaultDelivery;
 use seedfast_sim::explanation::{ActionKind, Explanation};
-use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
+use seedfast_sim::trace::{Event, EventKind};
 use seedfast_sim::{
     AT_DEADLINE, AwaitedEvent, BTreeMap, DirectedStep, Fault, FaultCategory, FaultDescription, FaultEnding,
-    KernelNotice, KillCause, Nanos, ProgramFault, RequestFault, Scenario, Schedule, Target, Timed,
-    fired_strikes, is_overdue_record, with_reasons,
+    Nanos, ProgramFault, RequestFault, Scenario, Schedule, Target, Timed, fired_strikes, is_overdue_record,
 };
 use std::collections::HashMap;
-use stops::StopCauses;
 
 /// How a fault acts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -101,27 +99,6 @@ impl InjectedFault {
             0 => self.sentence.clone(),
             delay => format!("in {}: {}", approximate(delay), self.sentence),
         }
-    }
-}
-
-/// Returns what an event is to the faults that await one.
-fn as_awaited(event: &Event<'_>) -> Option<AwaitedEvent> {
-    match event.what {
-        // A node that is down already can still lose its caches.
-        EventKind::Down { .. } | EventKind::Image { .. } => Some(AwaitedEvent::Down),
-        EventKind::Turn { reason: TurnCause::Completed { result, .. }, .. } => {
-            ["device failed", "unknown"].contains(&result).then_some(AwaitedEvent::DiskError)
-        }
-        EventKind::Observe { bytes, .. } => match KernelNotice::of_bytes(bytes)? {
-            KernelNotice::Killed(KillCause::SIGKILL) => Some(AwaitedEvent::Kill),
-            KernelNotice::Killed(KillCause::PowerLoss) => Some(AwaitedEvent::PowerLossInCall),
-            KernelNotice::SyncRejected(_) => Some(AwaitedEvent::FailedFileSync),
-            KernelNotice::FileDamaged(_) => Some(AwaitedEvent::FileDamage),
-            KernelNotice::ConnectionReset(_) => Some(AwaitedEvent::Reset),
-            KernelNotice::ThreadsSlowed => Some(AwaitedEvent::Stall),
-            _ => None,
-        },
-        _ => None,
     }
 }
 
@@ -231,41 +208,6 @@ fn is_directed_cut(fault: &Fault) -> bool {
     matches!(fault.effect(), Some(StrikeEffect::Directed(DirectedStep::Cut { .. })))
 }
 
-/// Ends the faults that `next` heals or replaces.
-fn supersede(earlier: &mut [InjectedFault], next: &InjectedFault) {
-    let reconnects = next.what.effect() == Some(&StrikeEffect::Directed(DirectedStep::Reconnect));
-    // A script may have many thousands of faults, and most end no other.
-    if !reconnects && !matches!(next.course, FaultCourse::Partition | FaultCourse::Heal) {
-        return;
-    }
-    for fault in earlier.iter_mut().filter(|fault| fault.end > next.at) {
-        if let (FaultCourse::Partition, FaultCourse::Partition | FaultCourse::Heal)
-        | (FaultCourse::Other, FaultCourse::Heal) = (fault.course, next.course)
-        {
-            fault.end = next.at;
-        }
-        if reconnects && is_directed_cut(&fault.what) {
-            fault.end = next.at;
-        }
-    }
-}
-
-/// Returns the faults that a trace can name by their numbers, each after its index in the schedule.
-fn by_number(schedule: &Schedule, trace: &[u8]) -> BTreeMap<u32, (usize, Fault)> {
-    // A trace numbers only the faults that the world gets.
-    let unplaced = schedule.faults.iter().cloned().enumerate().filter(|(_, timed)| !timed.fault.is_placed());
-    let (indices, faults): (Vec<usize>, _) = unplaced.unzip();
-    let of_world = Schedule { faults, ..Schedule::default() };
-    let mut planned = BTreeMap::new();
-    for (number, index) in (0..).zip(of_world.indices_by_number()) {
-        planned.extend(index.map(|index| (number, (indices[index], of_world.faults[index].fault.clone()))));
-    }
-    for (number, timed) in fired_strikes(&mut events::read(trace)) {
-        planned.entry(number).or_insert((number as usize, timed.fault));
-    }
-    planned
-}
-
 /// Returns the faults of a run, in the order in which they took effect.
 pub(crate) fn injected(schedule: &Schedule, trace: &[u8], wording: &FaultWording<'_>) -> Vec<InjectedFault> {
     injected_with_stops(schedule, trace, wording).0
@@ -277,98 +219,9 @@ pub(crate) fn injected_with_stops(
     trace: &[u8],
     wording: &FaultWording<'_>,
 ) -> (Vec<InjectedFault>, Vec<(u64, StopCause)>) {
-    let planned = by_number(schedule, trace);
-    let mut causes = StopCauses::default();
-    let mut stops = Vec::new();
-    let mut all: Vec<InjectedFault> = Vec::new();
-    let mut armed = BTreeMap::new();
-    let mut down = Vec::new();
-    let mut deliveries = BTreeMap::<u8, FaultDelivery>::new();
-    let mut turn = 0;
-    for event in events::read(trace) {
-        let at = event.at.as_nanos();
-        if let Some(mut next) = begun(&event, &planned, wording) {
-            supersede(&mut all, &next);
-            if next.course == FaultCourse::Heal {
-                armed.clear();
-                for fault in &mut all {
-                    if fault.long_outage(schedule).is_some_and(|lasts| at - fault.recorded < lasts) {
-                        fault.sentence += &format!("; ended after {}", approximate(at - fault.recorded));
-                        fault.end = at;
-                    }
-                }
-            }
-            if let Some(awaited) = next.target.zip(FaultDescription::of(&next.what).awaits) {
-                armed.insert(awaited, all.len());
-            }
-            if let Some(node) = next.target {
-                deliveries.entry(node).or_default().inject(all.len(), &mut next);
-            }
-            causes.inject(&next);
-            all.push(next);
-        }
-        let Actor::Node(node) = event.who else { continue };
-        deliveries.entry(node).or_default().follow(node, &event.what, at, &mut all);
-        if let Some(cause) = causes.follow(node, &event.what) {
-            stops.push((event.index, cause));
-            // A crash that still waits for its turn ends with the process, and has not caused this stop.
-            let is_other = |index: &usize| match cause {
-                StopCause::Kill | StopCause::PowerLoss => all[*index].is_wipe(),
-                _ => all[*index].stopped_nodes() != [(node, cause)],
-            };
-            if armed.get(&(node, AwaitedEvent::Down)).is_some_and(is_other) {
-                armed.remove(&(node, AwaitedEvent::Down));
-            }
-        }
-        let mut notice = None;
-        match event.what {
-            EventKind::Turn { .. } => turn = event.index,
-            EventKind::Observe { bytes, .. } => notice = KernelNotice::of_bytes(bytes),
-            _ => {}
-        }
-        if let Some(KernelNotice::RequestFault(ordinal)) = notice {
-            all.extend(at_request(ordinal, &event, turn, schedule, wording));
-        }
-        if let Some(awaited) = as_awaited(&event)
-            && let Some(index) = armed.remove(&(node, awaited))
-        {
-            let fault = &mut all[index];
-            if notice.is_some_and(KernelNotice::is_injection) {
-                fault.shown_at = turn;
-            }
-            if let (Some(KernelNotice::ConnectionReset(sentence)), Fault::Strike(strike)) =
-                (notice, &fault.what)
-            {
-                fault.sentence = with_reasons(sentence.to_owned(), strike, wording.of(node), approximate);
-            }
-            // Threads are slow for a time that counts from the record.
-            fault.end = if awaited == AwaitedEvent::Stall {
-                fault.end.max(at)
-            } else {
-                fault.end.saturating_add(at - fault.at)
-            };
-            fault.at = at;
-            fault.has_effect = true;
-            if awaited == AwaitedEvent::Down {
-                fault.end = Nanos::MAX;
-                down.push((node, index));
-            }
-        }
-        if let EventKind::Turn { reason: TurnCause::Start { .. }, .. } = event.what {
-            for (_, index) in down.extract_if(.., |(crashed, _)| *crashed == node) {
-                let fault = &mut all[index];
-                fault.end = at;
-                if at > fault.at {
-                    fault.sentence += &format!("; the node is back after {}", approximate(at - fault.at));
-                }
-            }
-            for wipe in all.iter_mut().filter(|fault| fault.target == Some(node) && fault.is_wipe()) {
-                wipe.end = wipe.end.min(at);
-            }
-        }
-    }
-    all.shared_sort_by_key(|fault| (fault.at, fault.event));
-    (all, stops)
+    let mut tracker = FaultTracker::new(schedule, fired_strikes(&mut events::read(trace)), wording);
+    events::read(trace).for_each(|event| tracker.add_event(&event));
+    tracker.finish()
 }
 
 /// Returns the labels of the faults of programs, by the indices of their events. The author of a protocol needs the

@@ -1,18 +1,20 @@
 //! `show --otlp`: the requests of a seed or a bundle as traces of OpenTelemetry.
 //!
-//! [`simulated`] passes the events of the run to the exporter of `seedfast_sim::otlp`, with the help of [`streams`] in
-//! the full stack. [`file`](mod@file) and [`masking`] also serve the export of recordings.
+//! [`spool`] keeps the run on disk. [`simulated`] passes its events to the exporter of `seedfast_sim::otlp`, with the help
+//! of [`messages`], and of [`streams`] in the full stack. [`file`](mod@file) and [`masking`] also serve recordings.
 
 pub(crate) mod file;
 pub(crate) mod masking;
+mod messages;
 mod rejected;
 mod simulated;
+mod spool;
 mod streams;
 
 use crate::base::text::Console;
 use crate::base::user_error::UserError;
 use crate::base::{secrets, watchdog};
-use crate::explain::faults::{self, FaultCourse, FaultWording};
+use crate::explain::faults::{FaultCourse, FaultTracker, FaultWording, InjectedFault};
 use crate::options::Show;
 use crate::run::events::Descriptions;
 use crate::run::{execute, known};
@@ -20,21 +22,15 @@ use crate::store::bundle;
 use crate::store::target::{self, ReplayTarget};
 use file::{export_error, print_summary, write_traces};
 use masking::mask_value;
+use messages::LateArrivals;
 use rejected::RejectedOperations;
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_sim::otlp::{ExportedRun, LabelPolicy, TraceExporter};
-use seedfast_sim::trace::Memory;
-use seedfast_sim::{DescribedWrite, Outcome, RunRequest, WALL_EPOCH, World};
+use seedfast_sim::{FiredStrikes, Outcome, RunRequest, WALL_EPOCH, World};
 use simulated::SimulatedExport;
+use spool::TraceSpool;
 use std::path::Path;
 use std::time::Duration;
-
-/// A run that has ended.
-struct FinishedRun {
-    outcome: Outcome,
-    trace: Vec<u8>,
-    writes: Vec<DescribedWrite>,
-}
 
 /// Writes the traces of a run to `path`, and prints what they contain.
 pub(super) fn export(
@@ -60,16 +56,18 @@ pub(super) fn export(
             path.display()
         )));
     }
-    let FinishedRun { outcome, trace, writes } = run(case, options.watchdog)?;
+    let (outcome, mut spool) = run(case, options.watchdog)?;
+    let (faults, arrivals) = look_ahead(case, &mut spool)?;
     let start = options.traces.start.unwrap_or(WALL_EPOCH.cast_unsigned());
-    let words = Descriptions::of(scenario, seed, plan).with_writes(writes);
+    let words = Descriptions::of(scenario, seed, plan);
     let decoder = execute::scene(scenario, seed, plan)?.export_decoder();
     let rejected = RejectedOperations::of(&outcome, plan.schedule.nodes);
-    let description = describe_run(case, &outcome, &trace, start);
+    let description = describe_run(case, &outcome, &faults, start);
     let summary = write_traces(path, false, |file| {
         let exporter = TraceExporter::new(description, Box::new(file));
-        let export = SimulatedExport::new(exporter, &words, decoder, rejected);
-        export.run(&trace, start).map_err(|error| export_error(error, path))
+        let mut export = SimulatedExport::new(exporter, words, decoder, rejected, arrivals, start);
+        spool.read_pieces(|piece| export.add_piece(piece).map_err(|error| export_error(error, path)))?;
+        export.finish().map_err(|error| export_error(error, path))
     })?;
     let paint = console.paint();
     let verdict = if outcome.broken.is_some() { paint.bad("BROKEN") } else { paint.good("HELD") };
@@ -83,15 +81,15 @@ pub(super) fn export(
     print_summary(&heading, path, &summary, console)
 }
 
-fn run(case: &ReplayTarget, patience: Duration) -> Result<FinishedRun, UserError> {
+fn run(case: &ReplayTarget, patience: Duration) -> Result<(Outcome, TraceSpool), UserError> {
     let ReplayTarget { scenario, seed, .. } = *case;
     let (plan, kind) = (case.plan.clone(), case.kind());
     let work = move || {
-        let mut memory = Memory::default();
+        let mut spool = TraceSpool::new()?;
         let request = RunRequest::whole(seed, &plan);
-        let (mut output, writes) = execute::run_described(&mut World::new(), scenario, request, &mut memory)?;
+        let (mut output, _) = execute::run_described(&mut World::new(), scenario, request, &mut spool)?;
         known::select(scenario, kind.as_ref(), &mut output.outcome);
-        Ok(FinishedRun { outcome: output.outcome, trace: memory.0, writes })
+        Ok((output.outcome, spool))
     };
     watchdog::guarded(patience, work)?.ok_or_else(|| {
         UserError::new(format!(
@@ -102,9 +100,30 @@ fn run(case: &ReplayTarget, patience: Duration) -> Result<FinishedRun, UserError
     })?
 }
 
-fn describe_run(case: &ReplayTarget, outcome: &Outcome, trace: &[u8], start: u64) -> ExportedRun {
+/// Returns what the export has to know before it reaches the events that show it.
+fn look_ahead(
+    case: &ReplayTarget,
+    spool: &mut TraceSpool,
+) -> Result<(Vec<InjectedFault>, LateArrivals), UserError> {
+    let mut fired = FiredStrikes::default();
+    let mut arrivals = LateArrivals::default();
+    spool.read_events(|event| {
+        fired.add_event(event);
+        arrivals.add_event(event);
+    })?;
     let schedule = &case.plan.schedule;
-    let injected = faults::injected(schedule, trace, &FaultWording::new(case.scenario, schedule));
+    let wording = FaultWording::new(case.scenario, schedule);
+    let mut tracker = FaultTracker::new(schedule, fired.into_faults(), &wording);
+    spool.read_events(|event| tracker.add_event(event))?;
+    Ok((tracker.finish().0, arrivals))
+}
+
+fn describe_run(
+    case: &ReplayTarget,
+    outcome: &Outcome,
+    injected: &[InjectedFault],
+    start: u64,
+) -> ExportedRun {
     let faults =
         injected.iter().filter(|fault| fault.has_effect && fault.course != FaultCourse::Heal).map(|fault| {
             (start.saturating_add(fault.at)..=start.saturating_add(fault.end), secrets::mask(&fault.sentence))

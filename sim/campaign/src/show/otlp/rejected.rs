@@ -2,7 +2,8 @@
 
 use super::masking::mask_value;
 use crate::base::text::clipped;
-use seedfast_sim::{NamedOperation, Nanos, Outcome};
+use seedfast_sim::otlp::RequestKey;
+use seedfast_sim::{FailureRecord, NamedOperation, NamedRequest, Nanos, Outcome};
 
 /// Maximum number of characters of a reason.
 const MAX_REASON: usize = 1000;
@@ -16,23 +17,39 @@ struct RejectedOperation {
 
 pub(super) struct RejectedOperations {
     operations: Vec<RejectedOperation>,
+    /// What the judges of the store name instead, with the reason.
+    request: Option<(NamedRequest, String)>,
     /// The endpoint of the first client.
     nodes: u8,
+}
+
+fn reason_of(failure: &FailureRecord) -> String {
+    clipped(&mask_value(&format!("{}: {}", failure.identity.invariant, failure.what)), MAX_REASON)
 }
 
 impl RejectedOperations {
     pub(super) fn of(outcome: &Outcome, nodes: u8) -> Self {
         let operations = outcome.failures.iter().flat_map(|failure| {
-            let reason = mask_value(&format!("{}: {}", failure.identity.invariant, failure.what));
-            let reason = clipped(&reason, MAX_REASON);
+            let reason = reason_of(failure);
             let named = failure.operations.iter().cloned();
             named.map(move |operation| RejectedOperation { operation, reason: reason.clone(), request: None })
         });
-        RejectedOperations { operations: operations.collect(), nodes }
+        let request =
+            outcome.failures.iter().find_map(|failure| Some((failure.request?, reason_of(failure))));
+        RejectedOperations { operations: operations.collect(), request, nodes }
     }
 
     /// Returns why the operation is rejected for which a client sends a request at true time `at`, if it is.
-    pub(super) fn reason(&mut self, client: u8, at: Nanos, request: &Option<String>) -> Option<String> {
+    pub(super) fn reason(
+        &mut self,
+        client: u8,
+        key: RequestKey,
+        at: Nanos,
+        request: &Option<String>,
+    ) -> Option<String> {
+        if let Some((named, reason)) = &self.request {
+            return (*named == NamedRequest { client, key }).then(|| reason.clone());
+        }
         self.operations.iter_mut().find_map(|rejected| {
             let NamedOperation { node, invoked, completed } = rejected.operation;
             // The next operation may begin at the moment of the completion.

@@ -1,8 +1,10 @@
 //! Passes the events of a simulated run to the exporter.
 
+use super::messages::{LateArrivals, SentMessages};
 use super::rejected::RejectedOperations;
+use super::spool::TracePiece;
 use super::streams::{SentValue, StreamDirection};
-use crate::run::events::{self, Descriptions};
+use crate::run::events::Descriptions;
 use seedfast_boundary::{OWN_MESSAGES, ObservationKind};
 use seedfast_sim::BTreeMap;
 use seedfast_sim::otlp::{
@@ -11,43 +13,51 @@ use seedfast_sim::otlp::{
 };
 use seedfast_sim::stream::{StreamChunk, flag};
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
+use std::ops::Range;
 use std::rc::Rc;
 
 /// What a message of the world carries.
-#[derive(Clone, Copy)]
-enum MessageContents<'a> {
-    Frame(Option<TurnOutput>, &'a [u8]),
+#[derive(Clone)]
+enum MessageContents {
+    Frame(Option<TurnOutput>, Rc<[u8]>),
     /// A request or a response.
     Attempt(AttemptHandle),
     /// A chunk of a client's stream.
-    Chunk(RequestChannel, StreamChunk<'a>),
+    Chunk {
+        channel: RequestChannel,
+        offsets: Range<u64>,
+        is_last: bool,
+    },
 }
 
-pub(super) struct SimulatedExport<'a> {
+pub(super) struct SimulatedExport {
     exporter: TraceExporter,
-    words: &'a Descriptions,
+    words: Descriptions,
     decoder: Option<Rc<dyn ExportDecoder>>,
     has_streams: bool,
     rejected: RejectedOperations,
-    /// By their ids, which are consecutive.
-    messages: Vec<Option<MessageContents<'a>>>,
+    messages: SentMessages<MessageContents>,
     /// The node of each connection.
     servers: BTreeMap<u64, u8>,
     /// By their channel, and whether the client sends on them.
     streams: BTreeMap<(RequestChannel, bool), StreamDirection>,
     /// The index of each node's latest turn.
-    turns: [u64; 256],
+    turns: Vec<u64>,
+    /// The index of the present event.
+    event: u64,
     /// The time of the export at true time 0, and at the present event.
     start: u64,
     now: u64,
 }
 
-impl<'a> SimulatedExport<'a> {
+impl SimulatedExport {
     pub(super) fn new(
         exporter: TraceExporter,
-        words: &'a Descriptions,
+        words: Descriptions,
         decoder: Option<Rc<dyn ExportDecoder>>,
         rejected: RejectedOperations,
+        arrivals: LateArrivals,
+        start: u64,
     ) -> Self {
         SimulatedExport {
             exporter,
@@ -55,40 +65,37 @@ impl<'a> SimulatedExport<'a> {
             has_streams: decoder.as_ref().is_some_and(|decoder| decoder.has_streams()),
             decoder,
             rejected,
-            messages: Vec::new(),
+            messages: SentMessages::new(arrivals),
             servers: BTreeMap::new(),
             streams: BTreeMap::new(),
-            turns: [0; 256],
-            start: 0,
+            turns: Vec::new(),
+            event: 0,
+            start,
             now: 0,
         }
     }
 
-    pub(super) fn run(mut self, trace: &'a [u8], start: u64) -> Result<ExportSummary, ExportError> {
-        self.start = start;
-        for event in events::read(trace) {
-            self.now = start.saturating_add(event.at.as_nanos());
+    pub(super) fn add_piece(&mut self, piece: &mut TracePiece<'_>) -> Result<(), ExportError> {
+        // The outputs of a slow turn may come in a later piece.
+        self.words.retain_turns(&self.turns);
+        self.words.add_writes(piece.writes());
+        for event in piece.events() {
+            self.event = event.index;
+            self.now = self.start.saturating_add(event.at.as_nanos());
             match event.who {
                 Actor::Node(node) => self.add_node_event(node, &event)?,
                 Actor::Client(client) => self.add_client_event(client, &event.what),
                 Actor::World => {}
             }
         }
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> Result<ExportSummary, ExportError> {
         self.exporter.finish(self.now)
     }
 
-    fn store(&mut self, message: u64, contents: MessageContents<'a>) {
-        if self.messages.len() <= message as usize {
-            self.messages.resize(message as usize + 1, None);
-        }
-        self.messages[message as usize] = Some(contents);
-    }
-
-    fn contents(&self, message: u64) -> Option<MessageContents<'a>> {
-        *self.messages.get(message as usize)?
-    }
-
-    fn add_client_event(&mut self, client: u8, what: &EventKind<'a>) {
+    fn add_client_event(&mut self, client: u8, what: &EventKind<'_>) {
         match *what {
             EventKind::ClientRequest { connection, session, sequence, sent, bytes } => {
                 self.servers.insert(connection, sent.to);
@@ -100,7 +107,7 @@ impl<'a> SimulatedExport<'a> {
                 let text = own.or_else(|| self.words.of_request(Actor::Node(sent.to), bytes));
                 let attempt =
                     self.begin_attempt(client, self.now, channel, RequestKey { session, sequence }, text);
-                self.store(sent.message, MessageContents::Attempt(attempt));
+                self.messages.send(sent.message, MessageContents::Attempt(attempt));
             }
             EventKind::ClientResponse { message, .. } => {
                 for attempt in self.receive(message, false) {
@@ -124,35 +131,36 @@ impl<'a> SimulatedExport<'a> {
         key: RequestKey,
         text: Option<String>,
     ) -> AttemptHandle {
-        let sender =
-            AttemptSender { client, at, rejection: self.rejected.reason(client, at - self.start, &text) };
+        let sender = AttemptSender {
+            client,
+            at,
+            rejection: self.rejected.reason(client, key, at - self.start, &text),
+        };
         let label = self.exporter.label(text, "request");
         self.exporter.begin_attempt(channel, key, label, Some(sender))
     }
 
     /// Returns the attempts whose requests or responses arrive with a message.
     fn receive(&mut self, message: u64, is_from_client: bool) -> Vec<AttemptHandle> {
-        match self.contents(message) {
+        match self.messages.arrive(message, self.event) {
             Some(MessageContents::Attempt(attempt)) => vec![attempt],
-            Some(MessageContents::Chunk(channel, chunk)) => {
-                if !is_from_client {
-                    self.note_end(channel, &chunk);
+            Some(MessageContents::Chunk { channel, offsets, is_last }) => {
+                if is_last && !is_from_client {
+                    self.end_stream(channel);
                 }
-                self.streams.entry((channel, is_from_client)).or_default().receive(&chunk)
+                self.streams.entry((channel, is_from_client)).or_default().receive(offsets)
             }
             Some(MessageContents::Frame(..)) | None => Vec::new(),
         }
     }
 
-    /// Notes the end of a stream, in a chunk that its client sends or receives.
-    fn note_end(&mut self, channel: RequestChannel, chunk: &StreamChunk<'_>) {
-        if chunk.has(flag::END | flag::RESET) {
-            self.exporter.give_up(channel.node, channel.connection, Some(channel.stream), self.now);
-        }
+    /// Notes that a client has sent or received the last chunk of a stream.
+    fn end_stream(&mut self, channel: RequestChannel) {
+        self.exporter.give_up(channel.node, channel.connection, Some(channel.stream), self.now);
     }
 
     /// Returns a chunk that is sent on a client's stream, with that stream and the values that it completes.
-    fn send_chunk(
+    fn send_chunk<'a>(
         &mut self,
         connection: RequestChannel,
         is_from_client: bool,
@@ -161,12 +169,13 @@ impl<'a> SimulatedExport<'a> {
     ) -> Option<(StreamChunk<'a>, RequestChannel, Vec<SentValue>)> {
         let chunk = StreamChunk::decode(bytes).ok()?;
         let channel = RequestChannel { stream: chunk.stream, ..connection };
-        self.store(message, MessageContents::Chunk(channel, chunk));
+        let offsets = chunk.at..chunk.at + chunk.payload.len() as u64;
+        self.messages.send(message, MessageContents::Chunk { channel, offsets, is_last: is_last(&chunk) });
         let stream = self.streams.entry((channel, is_from_client)).or_default();
         Some((chunk, channel, stream.send(&chunk, self.now, is_from_client, self.decoder.as_deref()?)))
     }
 
-    fn send_requests(&mut self, client: u8, connection: RequestChannel, message: u64, bytes: &'a [u8]) {
+    fn send_requests(&mut self, client: u8, connection: RequestChannel, message: u64, bytes: &[u8]) {
         let Some((chunk, channel, values)) = self.send_chunk(connection, true, message, bytes) else {
             return;
         };
@@ -177,14 +186,16 @@ impl<'a> SimulatedExport<'a> {
             let attempt = self.begin_attempt(client, at, channel, key, text);
             self.streams.entry((channel, true)).or_default().in_transit.push_back((end, attempt));
         }
-        self.note_end(channel, &chunk);
+        if is_last(&chunk) {
+            self.end_stream(channel);
+        }
     }
 
     fn send_responses(
         &mut self,
         connection: RequestChannel,
         message: u64,
-        bytes: &'a [u8],
+        bytes: &[u8],
     ) -> Result<(), ExportError> {
         let Some((_, channel, values)) = self.send_chunk(connection, false, message, bytes) else {
             return Ok(());
@@ -201,13 +212,13 @@ impl<'a> SimulatedExport<'a> {
         Ok(())
     }
 
-    fn add_node_event(&mut self, node: u8, event: &Event<'a>) -> Result<(), ExportError> {
+    fn add_node_event(&mut self, node: u8, event: &Event<'_>) -> Result<(), ExportError> {
         let now = self.now;
         match event.what {
             EventKind::Turn { ref reason, .. } => self.add_turn(node, event.index, reason)?,
             EventKind::Send { frame, ref messages, .. } => {
-                let contents = MessageContents::Frame(self.exporter.send(node, now), frame);
-                messages.iter().for_each(|sent| self.store(sent.message, contents));
+                let contents = MessageContents::Frame(self.exporter.send(node, now), frame.into());
+                messages.iter().for_each(|sent| self.messages.send(sent.message, contents.clone()));
             }
             EventKind::SetTimer { id, .. } => self.exporter.set_timer(node, now, id),
             EventKind::Submit { op, .. } | EventKind::Read { op, .. } | EventKind::Remote { op, .. } => {
@@ -225,7 +236,7 @@ impl<'a> SimulatedExport<'a> {
                     self.exporter.label(own.or_else(|| self.words.of_response(event.who, bytes)), "response");
                 let key = self.decoder.as_ref().and_then(|decoder| decoder.response_key(bytes));
                 if let Some(attempt) = self.exporter.respond(channel, key, now, label)? {
-                    self.store(sent.message, MessageContents::Attempt(attempt));
+                    self.messages.send(sent.message, MessageContents::Attempt(attempt));
                 }
             }
             EventKind::Observe { kind, bytes } => {
@@ -241,7 +252,8 @@ impl<'a> SimulatedExport<'a> {
         Ok(())
     }
 
-    fn add_turn(&mut self, node: u8, index: u64, reason: &TurnCause<'a>) -> Result<(), ExportError> {
+    fn add_turn(&mut self, node: u8, index: u64, reason: &TurnCause<'_>) -> Result<(), ExportError> {
+        self.turns.resize(self.turns.len().max(usize::from(node) + 1), 0);
         self.turns[usize::from(node)] = index;
         let mut requests = Vec::new();
         let trigger = match *reason {
@@ -268,9 +280,10 @@ impl<'a> SimulatedExport<'a> {
         Ok(())
     }
 
-    fn message_trigger(&self, message: u64, from: u8, kind: u8) -> TurnTrigger {
-        let (sent, frame) = match self.contents(message) {
-            Some(MessageContents::Frame(sent, frame)) => (sent, frame),
+    fn message_trigger(&mut self, message: u64, from: u8, kind: u8) -> TurnTrigger {
+        let contents = self.messages.arrive(message, self.event);
+        let (sent, frame) = match &contents {
+            Some(MessageContents::Frame(sent, frame)) => (*sent, &frame[..]),
             _ => (None, &[][..]),
         };
         let chunk = self.has_streams.then(|| StreamChunk::decode(frame).ok()).flatten();
@@ -288,6 +301,10 @@ impl<'a> SimulatedExport<'a> {
         let text = self.exporter.has_waiting_request().then(describe).flatten();
         TurnTrigger::Message { from, sent, label: self.exporter.label(text, "message") }
     }
+}
+
+fn is_last(chunk: &StreamChunk<'_>) -> bool {
+    chunk.has(flag::END | flag::RESET)
 }
 
 /// Returns a chunk with exactly one value, as the processes of the full stack describe it.

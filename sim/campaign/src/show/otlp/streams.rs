@@ -4,6 +4,7 @@ use seedfast_sim::BTreeMap;
 use seedfast_sim::otlp::{AttemptHandle, ExportDecoder, StreamBytes, StreamValue};
 use seedfast_sim::stream::StreamChunk;
 use std::collections::VecDeque;
+use std::ops::Range;
 
 /// A value whose last byte has been sent.
 pub(super) struct SentValue {
@@ -68,10 +69,10 @@ impl StreamDirection {
         values
     }
 
-    /// Returns the attempts whose values a chunk completes when it arrives.
-    pub(super) fn receive(&mut self, chunk: &StreamChunk<'_>) -> Vec<AttemptHandle> {
-        let end = self.ahead.entry(chunk.at).or_default();
-        *end = (*end).max(chunk.at + chunk.payload.len() as u64);
+    /// Returns the attempts whose values a chunk with these offsets completes when it arrives.
+    pub(super) fn receive(&mut self, offsets: Range<u64>) -> Vec<AttemptHandle> {
+        let end = self.ahead.entry(offsets.start).or_default();
+        *end = (*end).max(offsets.end);
         while self.ahead.first_key_value().is_some_and(|(at, _)| *at <= self.received) {
             self.received = self.ahead.pop_first().map_or(0, |(_, end)| end).max(self.received);
         }
