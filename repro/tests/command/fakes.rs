@@ -236,6 +236,10 @@ pub(crate) fn bundle_with(
 ) -> String {
     let mut plan = scenario.plan(seed);
     plan.schedule.faults = faults;
+    bundle_of(scratch, scenario, seed, plan)
+}
+
+pub(crate) fn bundle_of(scratch: &Scratch, scenario: &dyn Scenario, seed: u64, plan: Plan) -> String {
     let bundle = seedfast::bundle::Bundle::new(scenario.name(), seed, plan, None).expect("it has a form");
     scratch.put("edited.repro", bundle.to_text().expect("it has a text"))
 }

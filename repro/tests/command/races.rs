@@ -32,9 +32,9 @@ int main() {
     puts(*count == 2 ? "right" : "WRONG");
 }
 "#;
-const LOST_UPDATE: &str = "int n; LOCKED(0, n = *count) LOCKED(0, *count = n + 1)";
+pub(crate) const LOST_UPDATE: &str = "int n; LOCKED(0, n = *count) LOCKED(0, *count = n + 1)";
 
-fn compile(scratch: &Scratch, flags: &str, work: &str) {
+pub(crate) fn compile(scratch: &Scratch, flags: &str, work: &str) {
     scratch.put("c.toml", CLUSTER);
     scratch.put("main.c", SOURCE);
     scratch.put("work.c", work);
@@ -44,7 +44,7 @@ fn compile(scratch: &Scratch, flags: &str, work: &str) {
 }
 
 /// Finds a failure, shrinks it to `small.repro`, and checks that the result has a text.
-fn shrink(scratch: &Scratch, expected: &str) {
+pub(crate) fn shrink(scratch: &Scratch, expected: &str) {
     let found = in_directory(scratch, &format!("{RUN} 0..200 --json")).exits(1).json();
     let line =
         format!("shrink {} --jobs 1 --out small.repro", found["failed"][0]["bundle"].as_str().unwrap());

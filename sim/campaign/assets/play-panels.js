@@ -130,6 +130,7 @@ function schedulePanel(model, now) {
     parts.push(element('h3', {}, 'Faults of this run'));
     if (pending.length) parts.push(buttonRow(keyButton(`Cancel scheduled faults (${pending.length})`, 'x', { title: MOVES['cancel-scheduled'].about })));
     parts.push(element('ol', { id: 'scheduled' }, ...listed.map(({ at, text }) => entry(at, text))));
+    if (pending.length < scheduled.length) parts.push(softLine('To cancel a fault that has struck, click it to go back to its time.'));
     if (listed.length < scheduled.length) parts.push(softLine(`These are the ${listed.length} of ${scheduled.length} around this time.`));
   }
   if (heal !== null && !scoring) {

@@ -15,7 +15,7 @@ use crate::base::user_error::UserError;
 use crate::run::replayed;
 use crate::store::bundle::{self, Bundle};
 use seedfast_sim::deviation::Deviation;
-use seedfast_sim::{Fault, Nanos, Plan, Timed};
+use seedfast_sim::{Fault, Nanos, Timed};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -166,13 +166,12 @@ impl Game {
     fn position(&self, moves: &[Rc<MadeMove>]) -> GamePosition {
         match moves.last() {
             Some(made) => made.position.clone(),
-            None => GamePosition::new(self.level.plan.schedule.clone()),
+            None => GamePosition::new(self.level.plan.clone()),
         }
     }
 
     fn run_of(&self, position: &GamePosition) -> Result<PlayedRun, UserError> {
-        let plan = Plan::new(position.schedule.clone(), self.run.plan.workload.clone());
-        PlayedRun::of(&self.level, plan, self.watchdog)
+        PlayedRun::of(&self.level, position.plan.clone(), self.watchdog)
     }
 
     /// Returns what each process reports about its state at `now`.

@@ -2,8 +2,9 @@
 //!
 //! [`http`] serves the [`page`] and passes its commands to a [`game`]. That turns [`moves`] into faults of a schedule,
 //! makes the [`run`] of the new plan, and checks the rules of its [`level`] against the [`outages`] in that run. The
-//! faults that a seed or a bundle brings are [`scheduled`].
+//! faults that a seed or a bundle brings are [`scheduled`], and its standing [`conditions`] are among them.
 
+mod conditions;
 mod game;
 mod http;
 pub(crate) mod level;
@@ -27,7 +28,7 @@ use crate::store::{bundle, scenarios, target};
 use game::Game;
 use level::Level;
 use moves::PlayerMove;
-use seedfast_sim::{Nanos, Scenario};
+use seedfast_sim::{Nanos, PlanKey, Scenario};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -145,7 +146,10 @@ fn select(
         // A player can only cancel a fault that has an entry of its own.
         let list = move || {
             let case = triggers::listed(scenario, &case)?.unwrap_or(case);
-            drawn::listed(scenario, &case).map(|listed| listed.unwrap_or(case))
+            let mut case = drawn::listed(scenario, &case)?.unwrap_or(case);
+            // A run that has drawn no preemption must not draw one after a move.
+            case.plan.workload.entry(PlanKey::PreemptPercent).and_modify(|percent| *percent = 0);
+            Ok::<_, UserError>(case)
         };
         let case = guarded(options.watchdog, list)?
             .ok_or_else(|| UserError::new("the run did not end in time; raise --watchdog"))??;
@@ -154,7 +158,8 @@ fn select(
     let scenario = named?;
     let mut plan = execute::plan(scenario, 0)?;
     plan.schedule.remove_triggers();
-    plan.remove(&seedfast_sim::PlanKey::RareBranches);
+    plan.remove(&PlanKey::RareBranches);
+    conditions::remove(&mut plan);
     plan.schedule.faults.retain(|timed| !scheduled::is_disturbance(&timed.fault));
     Ok(vec![Level::new(scenario, 0, plan)])
 }

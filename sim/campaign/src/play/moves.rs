@@ -3,6 +3,7 @@
 //! A lasting fault is scheduled until the heal, and a repair shortens it. So a saved game has the same few kinds of
 //! faults as a drawn schedule.
 
+use super::conditions::{self, Repairs, is_repair};
 use super::level::Level;
 use super::outages::OutageKind;
 use super::run::PlayedRun;
@@ -11,7 +12,9 @@ use crate::base::user_error::UserError;
 use crate::explain::faults::FaultWording;
 use crate::show::messages::Class;
 use seedfast_sim::deviation::Deviation;
-use seedfast_sim::{Cut, Fault, Loss, Nanos, Schedule, Target, Timed};
+use seedfast_sim::{
+    Cut, Fault, FaultCategory, FaultDescription, FaultRecord, Loss, Nanos, Plan, Schedule, Target, Timed,
+};
 use serde::{Deserialize, Serialize};
 
 /// The size of a step of a wall clock, in nanoseconds.
@@ -66,10 +69,10 @@ pub(super) fn next_heal(schedule: &Schedule, now: Nanos) -> Option<Nanos> {
         .min()
 }
 
-/// A schedule with the moves up to some time.
+/// A plan with the moves up to some time.
 #[derive(Clone)]
 pub(super) struct GamePosition {
-    pub(super) schedule: Schedule,
+    pub(super) plan: Plan,
     /// For each fault of the schedule, whether the level has brought it and the player can cancel it.
     is_scheduled: Vec<bool>,
     /// The faults that the player has aimed at single messages, by the identifiers of these.
@@ -77,20 +80,22 @@ pub(super) struct GamePosition {
 }
 
 impl GamePosition {
-    pub(super) fn new(schedule: Schedule) -> Self {
-        let is_scheduled = schedule.faults.iter().map(|timed| is_cancellable(&timed.fault)).collect();
-        GamePosition { schedule, is_scheduled, intercepted: Vec::new() }
+    pub(super) fn new(plan: Plan) -> Self {
+        let is_fault =
+            |timed: &Timed| is_cancellable(&timed.fault) && !is_repair(&timed.fault, &plan.schedule);
+        let is_scheduled = plan.schedule.faults.iter().map(is_fault).collect();
+        GamePosition { plan, is_scheduled, intercepted: Vec::new() }
     }
 
     /// Returns the level's faults that strike in `run`, which is the run of this position.
     pub(super) fn scheduled(&self, run: &PlayedRun, wording: &FaultWording<'_>) -> Vec<StruckEntry> {
         let mut struck = scheduled::struck(run, wording);
-        struck.retain(|entry| self.is_scheduled[entry.index]);
+        struck.retain(|entry| entry.index.is_none_or(|index| self.is_scheduled[index]));
         struck
     }
 
     fn remove(&mut self, index: usize) {
-        self.schedule.faults.remove(index);
+        self.plan.schedule.faults.remove(index);
         self.is_scheduled.remove(index);
     }
 
@@ -142,7 +147,7 @@ impl PositionEdit<'_> {
             }
             PlayerMove::Resume { node } => self.end(OutageKind::Paused { node })?,
             PlayerMove::Slow { node } => {
-                let turn = self.position.schedule.network.latency_max.max(SLOW_TURN);
+                let turn = self.position.plan.schedule.network.latency_max.max(SLOW_TURN);
                 self.begin(
                     OutageKind::Slow { node },
                     Fault::Slow { target: Target::Node(node), turn, lasts },
@@ -173,22 +178,47 @@ impl PositionEdit<'_> {
     /// arrive on time, which is the one change to the past.
     fn cancel_scheduled(&mut self) {
         let position = &mut self.position;
-        let wording = FaultWording::new(self.level.scenario, &position.schedule);
+        let wording = FaultWording::new(self.level.scenario, &position.plan.schedule);
         let mut is_removed = position.is_scheduled.clone();
-        for entry in position.scheduled(self.run, &wording).iter().filter(|entry| entry.at < self.now) {
-            is_removed[entry.index] = false;
-            if entry.until.is_some_and(|until| until > self.at) {
-                shorten(&mut position.schedule.faults[entry.index].fault, self.at - entry.began);
+        for (timed, is_removed) in position.plan.schedule.faults.iter().zip(&mut is_removed) {
+            // Without a record, only its time says whether an entry has struck.
+            *is_removed &=
+                timed.at >= self.now || FaultDescription::of(&timed.fault).record != FaultRecord::Omitted;
+        }
+        let mut lasting = position.scheduled(self.run, &wording);
+        lasting.retain(|entry| entry.at < self.now);
+        lasting.iter().filter_map(|entry| entry.index).for_each(|index| is_removed[index] = false);
+        lasting.retain(|entry| entry.until.is_some_and(|until| until > self.at));
+        for entry in &lasting {
+            if let Some(index) = entry.index {
+                shorten(&mut position.plan.schedule.faults[index].fault, self.at - entry.began);
             }
         }
         for index in (0..is_removed.len()).rev().filter(|index| is_removed[*index]) {
             position.remove(index);
         }
+        if self.now == 0 {
+            conditions::remove(&mut position.plan);
+        }
+        lasting.iter().for_each(|entry| self.repair(&entry.repairs));
+    }
+
+    fn repair(&mut self, repairs: &Repairs) {
+        let mut times = vec![self.at];
+        if repairs.outlasts_heal {
+            let later = self.position.plan.schedule.faults.iter().filter(|timed| timed.at > self.at);
+            let heals =
+                later.filter(|timed| FaultDescription::of(&timed.fault).category == FaultCategory::Heal);
+            times.extend(heals.map(|timed| timed.at));
+        }
+        for at in times {
+            repairs.faults.iter().for_each(|fault| self.insert(Timed::new(at, fault.clone())));
+        }
     }
 
     /// The time at which a fault ends unless the player repairs it.
     fn horizon(&self) -> Nanos {
-        let schedule = &self.position.schedule;
+        let schedule = &self.position.plan.schedule;
         next_heal(schedule, self.at).unwrap_or(schedule.end).max(self.at)
     }
 
@@ -198,7 +228,7 @@ impl PositionEdit<'_> {
 
     /// Inserts a fault behind all that strike before it, so that these keep their numbers in the trace.
     fn insert(&mut self, timed: Timed) {
-        let faults = &mut self.position.schedule.faults;
+        let faults = &mut self.position.plan.schedule.faults;
         let index = faults.iter().rposition(|other| other.at <= timed.at).map_or(0, |index| index + 1);
         faults.insert(index, timed);
         self.position.is_scheduled.insert(index, false);
@@ -217,7 +247,9 @@ impl PositionEdit<'_> {
         let mut outages = self.run.outages_at(self.now).filter(|outage| outage.kind == kind).peekable();
         outages.peek().ok_or("there is no such fault to repair")?;
         for outage in outages {
-            if let Some(timed) = outage.fault.and_then(|index| self.position.schedule.faults.get_mut(index)) {
+            if let Some(timed) =
+                outage.fault.and_then(|index| self.position.plan.schedule.faults.get_mut(index))
+            {
                 shorten(&mut timed.fault, self.at - outage.from);
             }
         }
@@ -252,7 +284,7 @@ impl PositionEdit<'_> {
     /// Lets a held message arrive now, or when it was due if that is later.
     fn release(&mut self, id: u64) -> EditResult {
         const NOT_HELD: &str = "that message is not being held";
-        let GamePosition { schedule, intercepted, .. } = &mut self.position;
+        let GamePosition { plan: Plan { schedule, .. }, intercepted, .. } = &mut self.position;
         let (_, held) = intercepted.extract_if(.., |(message, _)| *message == id).next().ok_or(NOT_HELD)?;
         let index = schedule.faults.iter().position(|timed| *timed == held).ok_or(NOT_HELD)?;
         let Some(Deviation::Message { from, to, skip, delay: Some(delay) }) = held.fault.deviation() else {

@@ -7,12 +7,18 @@ use crate::base::watchdog;
 use crate::explain::{self, faults::FaultWording};
 use crate::run::events::{self, Descriptions};
 use crate::run::execute;
+use crate::run::trial::Trial;
 use crate::show;
 use crate::show::picture::{Picture, RunResults};
-use seedfast_sim::explanation::{ActionKind, ExplanationRequest, ProgramAction};
+use crate::shrink::drawn;
+use seedfast_sim::explanation::{ActionKind, ExplanationRequest};
 use seedfast_sim::trace::Memory;
-use seedfast_sim::{DescribedWrite, Nanos, NoTrace, Plan, ProgramFault, RunOutput, RunRequest, World};
+use seedfast_sim::{
+    DescribedWrite, Nanos, NoTrace, Plan, ProgramFault, RunOutput, RunRequest, Scenario, SwitchTrigger,
+    Target, Timed, World,
+};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Maximum number of records in a picture, which is made again after every move. Half of them lie ahead of the player.
@@ -24,8 +30,8 @@ pub(super) struct PlayedRun {
     pub(super) output: RunOutput,
     pub(super) trace: Vec<u8>,
     pub(super) outages: Vec<Outage>,
-    /// The preemptions of threads, if the plan lists any.
-    pub(super) preemptions: Vec<ProgramAction>,
+    /// The times of the listed preemptions that the run reaches.
+    pub(super) preemptions: BTreeMap<SwitchTrigger, Nanos>,
     writes: Vec<DescribedWrite>,
     /// The time of the decision, in a level that is about delaying it.
     pub(super) decided_at: Option<Nanos>,
@@ -45,15 +51,7 @@ impl PlayedRun {
             };
             let outages =
                 outages::of(&memory.0, &plan.schedule, &FaultWording::new(scenario, &plan.schedule));
-            let mut preemptions = Vec::new();
-            let mut of_programs = plan.schedule.faults.iter().filter_map(|timed| timed.fault.program());
-            if of_programs.any(|fault| matches!(fault, ProgramFault::Preemption { .. }))
-                && let Some(explanation) =
-                    explain::explain(scenario, ExplanationRequest::of(request), &mut NoTrace)?
-            {
-                preemptions = explanation.actions;
-                preemptions.retain(|action| action.kind == ActionKind::Switch);
-            }
+            let preemptions = preemption_times(scenario, seed, &plan)?;
             Ok(PlayedRun { plan, output, trace: memory.0, outages, preemptions, writes, decided_at })
         })
     }
@@ -92,6 +90,42 @@ impl PlayedRun {
         data["actions"] = json!([]);
         data
     }
+}
+
+/// Returns when a run reaches each preemption of its plan. A kernel reports every preemption twice and in the same
+/// order: as an entry with its trigger, and as an action with its time.
+fn preemption_times(
+    scenario: &'static dyn Scenario,
+    seed: u64,
+    plan: &Plan,
+) -> Result<BTreeMap<SwitchTrigger, Nanos>, UserError> {
+    let trigger_of = |timed: &Timed| match timed.fault.program() {
+        Some(ProgramFault::Preemption { switch, .. }) => Some(switch.trigger),
+        _ => None,
+    };
+    let mut times = BTreeMap::new();
+    if plan.schedule.faults.iter().any(|timed| trigger_of(timed).is_some())
+        && let Some(reached) = drawn::listed(scenario, &Trial { seed, plan: plan.clone() })?
+        && let Some(explanation) =
+            explain::explain(scenario, ExplanationRequest::of(RunRequest::whole(seed, plan)), &mut NoTrace)?
+    {
+        for node in 0..plan.schedule.nodes {
+            let entries = reached
+                .plan
+                .schedule
+                .faults
+                .iter()
+                .filter(|timed| timed.fault.target() == Some(Target::Node(node)));
+            let triggers = entries.filter_map(trigger_of).map(|trigger| SwitchTrigger { node, ..trigger });
+            let actions = explanation
+                .actions
+                .iter()
+                .filter(|action| (action.kind, action.node) == (ActionKind::Switch, Some(node)));
+            // A kernel keeps only its latest actions, so the pairs are counted from the end.
+            times.extend(triggers.rev().zip(actions.rev().map(|action| action.at)));
+        }
+    }
+    Ok(times)
 }
 
 /// Runs a scenario's code under the watchdog.

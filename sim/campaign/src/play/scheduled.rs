@@ -3,6 +3,7 @@
 //! The time of an entry is not enough: a crash may wait for a write, and a strike for an event or a role. A preemption
 //! and a crash point have a place in the code instead of a time.
 
+use super::conditions::{self, Repairs};
 use super::outages::OutageKind;
 use super::run::PlayedRun;
 use crate::explain::faults::{self, FaultCourse, FaultWording, InjectedFault};
@@ -10,33 +11,36 @@ use crate::run::events;
 use seedfast_sim::strike::{OperatorAction, StrikeEffect};
 use seedfast_sim::trace::{Actor, EventKind};
 use seedfast_sim::{
-    Fault, FaultCategory, FaultDescription, KernelNotice, KillCause, Nanos, OperatorVerb, ProgramFault,
-    Target,
+    DirectedStep, Fault, FaultCategory, FaultDescription, KernelNotice, KillCause, Nanos, OperatorVerb,
+    ProgramFault, SwitchTrigger, Target,
 };
 use serde::Serialize;
-use std::time::Duration;
 
-/// An entry of a schedule that strikes in its run.
+/// An entry of a schedule that strikes in its run, or a standing condition.
 #[derive(Serialize)]
 pub(super) struct StruckEntry {
+    /// Its index in the schedule. A condition has none.
     #[serde(skip)]
-    pub(super) index: usize,
+    pub(super) index: Option<usize>,
     pub(super) at: Nanos,
     /// When it ends, if it lasts and can be ended earlier. A fault without an end has that of the run.
     pub(super) until: Option<Nanos>,
     /// The time from which its duration counts.
     #[serde(skip)]
     pub(super) began: Nanos,
+    #[serde(skip)]
+    pub(super) repairs: Repairs,
     text: String,
 }
 
-/// Whether a player can cancel an entry. Heals and starts only repair, and a test is the scenario's workload.
+/// Whether a player can cancel an entry. Heals and starts only repair, and tests and requests are the scenario's workload.
 pub(super) fn is_cancellable(fault: &Fault) -> bool {
     let is_kept = match fault.effect() {
         Some(StrikeEffect::Action { action, .. }) => {
             matches!(action, OperatorAction::Start | OperatorAction::Test(_))
         }
         Some(StrikeEffect::Operator(step)) => step.does == OperatorVerb::SwitchOn,
+        Some(StrikeEffect::Directed(step)) => matches!(step, DirectedStep::Request { .. }),
         _ => {
             matches!(fault, Fault::Restart { .. })
                 || matches!(
@@ -86,26 +90,37 @@ pub(super) fn struck(run: &PlayedRun, wording: &FaultWording<'_>) -> Vec<StruckE
         let mut shortened = planned.clone();
         shorten(&mut shortened, 0);
         let lasts = fault.end > fault.at && fault.course != FaultCourse::Crash && shortened != *planned;
+        let repairs = Repairs::of_injected(&fault);
+        let until = lasts.then_some(fault.end).max(repairs.end(fault.at, &injected));
         fault.has_effect.then(|| StruckEntry {
-            index: fault.index,
+            index: Some(fault.index),
             at: fault.at,
-            until: lasts.then_some(fault.end.min(run.end())),
+            until: until.map(|until| until.min(run.end())),
             began: fault.recorded,
+            repairs,
             text: fault.sentence,
         })
     };
-    let mut all: Vec<_> = injected.into_iter().filter_map(of_injected).collect();
+    let of_condition = |(text, repairs): (String, Repairs)| {
+        let until = repairs.end(0, &injected).map(|until| until.min(run.end()));
+        StruckEntry { index: None, at: 0, until, began: 0, repairs, text }
+    };
+    let mut all: Vec<_> = conditions::of(&run.plan, wording).into_iter().map(of_condition).collect();
+    all.extend(injected.iter().cloned().filter_map(of_injected));
     for (index, at) in placed {
         let text = wording.of_planned(&schedule.faults[index].fault);
         let place = all.partition_point(|entry| entry.at <= at);
-        all.insert(place, StruckEntry { index, at, until: None, began: at, text });
+        all.insert(
+            place,
+            StruckEntry { index: Some(index), at, until: None, began: at, repairs: Repairs::default(), text },
+        );
     }
     all.retain(|entry| entry.at <= run.end());
     all
 }
 
 /// Returns the times of the preemptions and crash points that the run reaches, after their indices in the schedule. They
-/// have no records of their own, so each gets the next event of its node that fits it.
+/// have no records of their own, so a crash point gets the next kill of its node that no other fault explains.
 fn placed_times(run: &PlayedRun, injected: &[InjectedFault]) -> Vec<(usize, Nanos)> {
     let mut kills = Vec::new();
     for event in events::read(&run.trace) {
@@ -118,7 +133,6 @@ fn placed_times(run: &PlayedRun, injected: &[InjectedFault]) -> Vec<(usize, Nano
             kills.push((node, at));
         }
     }
-    let mut preemptions: Vec<_> = run.preemptions.iter().collect();
     let mut time_of = |fault: &Fault| {
         let Some(Target::Node(node)) = fault.target() else { return None };
         match fault.program()? {
@@ -126,11 +140,7 @@ fn placed_times(run: &PlayedRun, injected: &[InjectedFault]) -> Vec<(usize, Nano
                 kills.extract_if(.., |(killed, _)| *killed == node).next().map(|(_, at)| at)
             }
             ProgramFault::Preemption { switch, .. } => {
-                let hold = format!(" {:?}", Duration::from_nanos(switch.hold));
-                let place = preemptions
-                    .iter()
-                    .position(|action| action.node == Some(node) && action.text.ends_with(&hold))?;
-                Some(preemptions.remove(place).at)
+                run.preemptions.get(&SwitchTrigger { node, ..switch.trigger }).copied()
             }
             _ => None,
         }

@@ -136,8 +136,8 @@ fn as_number(number: u64) -> i64 {
     number.min(EXACT) as i64
 }
 
-/// Returns the name of each kind of message: the first word of the descriptions, if all messages of the kind share it.
-pub(super) fn kinds(picture: &Picture) -> BTreeMap<Class, String> {
+/// Returns for each kind the word with which all of its messages begin, if there is one.
+pub(super) fn common_words(picture: &Picture) -> BTreeMap<Class, Option<&str>> {
     let mut kinds: BTreeMap<Class, Option<&str>> = BTreeMap::new();
     for message in &picture.messages {
         let words = message.words.as_str();
@@ -149,6 +149,11 @@ pub(super) fn kinds(picture: &Picture) -> BTreeMap<Class, String> {
             .and_modify(|known| *known = known.filter(|known| Some(*known) == word))
             .or_insert(word);
     }
+    kinds
+}
+
+/// Returns the name of each kind of message: the first word of the descriptions, if all messages of the kind share it.
+pub(super) fn kinds(picture: &Picture) -> BTreeMap<Class, String> {
     let name = |(class, word): (Class, Option<&str>)| {
         let name = match class {
             Class::Kind(number) => word.map_or_else(|| format!("kind {number}"), str::to_owned),
@@ -158,5 +163,5 @@ pub(super) fn kinds(picture: &Picture) -> BTreeMap<Class, String> {
         };
         (class, name)
     };
-    kinds.into_iter().map(name).collect()
+    common_words(picture).into_iter().map(name).collect()
 }

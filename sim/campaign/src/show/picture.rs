@@ -165,9 +165,9 @@ impl Picture {
     /// Returns the wording of faults, with the names of the messages here.
     pub(crate) fn wording<'a>(&self, scenario: &'a dyn Scenario, schedule: &Schedule) -> FaultWording<'a> {
         let mut wording = FaultWording::new(scenario, schedule);
-        for (class, name) in columns::kinds(self) {
-            if let Class::Kind(number) = class {
-                wording.message_names.push((number, name));
+        for (class, name) in columns::common_words(self) {
+            if let (Class::Kind(number), Some(name)) = (class, name) {
+                wording.message_names.push((number, name.to_owned()));
             }
         }
         wording

@@ -13,7 +13,7 @@ mod tracker;
 pub(crate) use lasting::{clock_corrections, wrong_clocks};
 pub(crate) use ranking::{FailureClue, is_same_kind, most_relevant};
 pub use sentences::FaultWording;
-pub(crate) use sentences::{of_disk, of_network};
+pub(crate) use sentences::{of_disk, of_network, share};
 pub(crate) use settings::{is_fault_setting, of_setting};
 pub(crate) use stops::StopCause;
 pub(crate) use tracker::FaultTracker;

@@ -3,7 +3,7 @@
 use crate::base::duration::approximate;
 use crate::base::text::count;
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
-use seedfast_sim::strike::StrikeEffect;
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
     Clock, Cut, Disk, Fault, Impairment, Loss, Nanos, Network, PlanExecutor, Ppm, ProgramFault, Scenario,
     Schedule, Target, signal_name, strike_sentence, with_reasons,
@@ -57,7 +57,10 @@ impl<'a> FaultWording<'a> {
                     let what = format!("{host} is killed and stays down for at least {}", approximate(lasts));
                     with_reasons(what, strike, host, approximate)
                 }
-                _ => strike_sentence(strike, &self.names, &|part| self.of_planned(part), approximate),
+                _ => {
+                    let strike = self.with_message_name(strike);
+                    strike_sentence(&strike, &self.names, &|part| self.of_planned(part), approximate)
+                }
             },
             Fault::Deviation { deviation, .. } => self.deviation(*deviation, host),
             Fault::Program { fault, .. } => self.of_program(fault, node, host),
@@ -65,6 +68,23 @@ impl<'a> FaultWording<'a> {
         };
         // Paths and commands are the user's, and the sentence becomes a comment in bundles, scripts and tests.
         sentence.replace(char::is_control, " ")
+    }
+
+    /// Names the message that a trigger has waited for. Plans and traces store its number if the sender gave no name.
+    fn with_message_name(&self, strike: &PlannedStrike) -> PlannedStrike {
+        let mut strike = strike.clone();
+        if let Some(moment) = &mut strike.moment
+            && let Some(rest) = moment.event.strip_prefix("sends a message of kind ")
+            && let Some(kind) = rest.split(' ').next()
+            && let Some(name) = kind.parse().ok().and_then(|kind| self.message_name(kind))
+        {
+            moment.event = format!("sends {name}{}", &rest[kind.len()..]);
+        }
+        strike
+    }
+
+    fn message_name(&self, kind: u8) -> Option<&str> {
+        self.message_names.iter().find(|(named, _)| *named == kind).map(|(_, name)| name.as_str())
     }
 
     fn of_program(&self, fault: &ProgramFault, node: Option<u8>, host: &str) -> String {
@@ -144,8 +164,8 @@ impl<'a> FaultWording<'a> {
             }
             Fault::Starve { message, to, .. } => {
                 let to = to.map(|to| format!(" to {}", self.of(to))).unwrap_or_default();
-                match self.message_names.iter().find(|(kind, _)| kind == message) {
-                    Some((_, name)) => format!("all `{name}` messages{to} are lost{lasts}"),
+                match self.message_name(*message) {
+                    Some(name) => format!("all `{name}` messages{to} are lost{lasts}"),
                     None => format!("all messages of kind {message}{to} are lost{lasts}"),
                 }
             }
@@ -266,7 +286,7 @@ fn crashes_with(severity: CrashSeverity) -> String {
 }
 
 /// Formats parts per million as a percentage with two significant digits.
-fn share(parts: u64) -> String {
+pub(crate) fn share(parts: u64) -> String {
     let unit = 10_u64.pow(parts.max(10).ilog10() - 1);
     format!("{} %", (parts / unit * unit) as f64 / 1e4)
 }
