@@ -31,6 +31,7 @@ fn an_armed_crash_is_listed_and_cancelled_when_it_strikes() {
     player.sees("#scheduled .later", "0.011857 s n");
     player.settled().click("#schedule [data-key=x]");
     player.sees("#score", "all hold");
+    player.sees("#scheduled", "corrupted; ended after 10 ms");
     assert_eq!(player.text("#scheduled .later"), "");
     player.save_and_replay(0);
 }
@@ -46,6 +47,7 @@ fn the_fault_of_a_shrunk_bundle_is_listed_and_cancelled() {
     player.sees("#scheduled", "n0 loses power");
     player.press("End");
     player.sees(".endpoint", "decides 1");
+    player.sees("#schedule", "click it to go back");
     // A fault that has struck leads back to its instant, at which it can still be cancelled.
     player.settled().click("#scheduled button");
     player.settled().click("#schedule [data-key=x]");
@@ -122,13 +124,17 @@ fn standing_conditions_are_listed_and_end_when_they_are_cancelled() {
         entries.map(|entry| json!([entry["text"], entry["until"]])).collect()
     };
     let expected = |network: u64, others: u64| {
+        let ended = |text: &str, from: u64, until: u64| match until / MILLI {
+            200 => json!([text, until]),
+            millis => json!([format!("{text}; ended after {} ms", millis - from), until]),
+        };
         [
-            json!(["100 % of messages are lost, 100 % up to 9 s late", network]),
-            json!(["50 % of reads fail", others]),
-            json!(["the clock of n0 runs 5 % fast", others]),
+            ended("100 % of messages are lost, 100 % up to 9 s late", 0, network),
+            ended("50 % of reads fail", 0, others),
+            ended("the clock of n0 runs 5 % fast", 0, others),
             json!(["the wall clock of n0 is 2 s behind", null]),
             json!(["1 % of RDMA writes break their connection", null]),
-            json!(["the clock of n1 runs 90 % slow", others]),
+            ended("the clock of n1 runs 90 % slow", 1, others),
         ]
     };
     assert_eq!(listed(&view(&game)), expected(200 * MILLI, 100 * MILLI));

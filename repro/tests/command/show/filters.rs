@@ -48,6 +48,10 @@ fn the_menu_stays_in_its_place_inside_the_window() {
         browser.click("h1");
         assert_eq!(browser.evaluate("document.getElementById('filters').open"), false);
     }
+    let hint_fits = "const search = document.getElementById('search');
+        search.value = search.placeholder;
+        return search.scrollWidth <= search.clientWidth;";
+    assert_eq!(seen(&mut browser, hint_fits), true);
     let colours = "[...document.querySelectorAll('.swatch')].map((swatch) => swatch.style.background)";
     assert_eq!(
         browser.evaluate(&format!("{colours}.length > 10 && new Set({colours}).size === {colours}.length")),

@@ -174,8 +174,8 @@ impl PositionEdit<'_> {
     }
 
     /// Ends the level's faults that last, and removes those that have not struck before this instant. The instant itself
-    /// counts, because no time precedes a fault at 0 s. Messages that a `Late` strike would deliver after its new end
-    /// arrive on time, which is the one change to the past.
+    /// counts, because no time precedes a fault at 0 s. The past changes in two ways: messages that a `Late` strike
+    /// would deliver after its new end arrive on time, and a fault that is only armed loses its record and its command.
     fn cancel_scheduled(&mut self) {
         let position = &mut self.position;
         let wording = FaultWording::new(self.level.scenario, &position.plan.schedule);

@@ -6,6 +6,7 @@
 use super::conditions::{self, Repairs};
 use super::outages::OutageKind;
 use super::run::PlayedRun;
+use crate::base::duration::approximate;
 use crate::explain::faults::{self, FaultCourse, FaultWording, InjectedFault};
 use crate::run::events;
 use seedfast_sim::strike::{OperatorAction, StrikeEffect};
@@ -78,6 +79,11 @@ pub(super) fn struck(run: &PlayedRun, wording: &FaultWording<'_>) -> Vec<StruckE
     let schedule = &run.plan.schedule;
     let injected = faults::injected(schedule, &run.trace, wording);
     let placed = placed_times(run, &injected);
+    // The sentence of a fault without a duration would otherwise not show that it was cancelled.
+    let with_end = |text: String, at: Nanos, end: Option<Nanos>| match end {
+        Some(end) if end < run.end() => format!("{text}; ended after {}", approximate(end - at)),
+        _ => text,
+    };
     let of_injected = |mut fault: InjectedFault| {
         let planned = &schedule.faults.get(fault.index)?.fault;
         let is_down = |node| run.outages_at(fault.at).any(|outage| outage.kind == OutageKind::Down { node });
@@ -91,19 +97,21 @@ pub(super) fn struck(run: &PlayedRun, wording: &FaultWording<'_>) -> Vec<StruckE
         shorten(&mut shortened, 0);
         let lasts = fault.end > fault.at && fault.course != FaultCourse::Crash && shortened != *planned;
         let repairs = Repairs::of_injected(&fault);
-        let until = lasts.then_some(fault.end).max(repairs.end(fault.at, &injected));
+        let repaired = repairs.end(fault.at, &injected);
+        let until = lasts.then_some(fault.end).max(repaired);
         fault.has_effect.then(|| StruckEntry {
             index: Some(fault.index),
             at: fault.at,
             until: until.map(|until| until.min(run.end())),
             began: fault.recorded,
             repairs,
-            text: fault.sentence,
+            text: with_end(fault.sentence, fault.at, repaired),
         })
     };
     let of_condition = |(text, repairs): (String, Repairs)| {
-        let until = repairs.end(0, &injected).map(|until| until.min(run.end()));
-        StruckEntry { index: None, at: 0, until, began: 0, repairs, text }
+        let repaired = repairs.end(0, &injected);
+        let until = repaired.map(|until| until.min(run.end()));
+        StruckEntry { index: None, at: 0, until, began: 0, repairs, text: with_end(text, 0, repaired) }
     };
     let mut all: Vec<_> = conditions::of(&run.plan, wording).into_iter().map(of_condition).collect();
     all.extend(injected.iter().cloned().filter_map(of_injected));
