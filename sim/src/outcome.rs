@@ -1,7 +1,7 @@
 //! The result of a run.
 
 use crate::evidence::Evidence;
-use crate::failure::FailureRecord;
+use crate::failure::{FailureRecord, RejectedRequest};
 use crate::scene::Violation;
 use crate::suite::RunActivity;
 use std::collections::BTreeMap;
@@ -42,6 +42,9 @@ pub struct Outcome {
     /// All that was found wrong when the run ended, such as each failed test of a suite. `broken` describes the first.
     #[doc(hidden)]
     pub failures: Vec<FailureRecord>,
+    /// What the export of traces marks as an error, if `failures` name no operations.
+    #[doc(hidden)]
+    pub rejected: Option<RejectedRequest>,
     /// The tests and the requests of a run of programs.
     #[doc(hidden)]
     pub activity: RunActivity,

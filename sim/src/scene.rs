@@ -7,7 +7,7 @@ mod observation;
 use crate::context::storms::StormThreshold;
 use crate::costs::NodeTraffic;
 use crate::evidence::Evidence;
-use crate::failure::{FailureRecord, NamedRequest};
+use crate::failure::{FailureRecord, RejectedRequest};
 use crate::host::ProcessHost;
 use crate::otlp::ExportDecoder;
 use crate::schedule::Fault;
@@ -274,8 +274,8 @@ pub trait Scene {
         Vec::new()
     }
 
-    /// Returns the request whose response has caused the first violation, if its record names no operations.
-    fn rejected_request(&self) -> Option<NamedRequest> {
+    /// Returns the first request whose response was rejected, if the records of failures name no operations.
+    fn rejected_request(&self) -> Option<RejectedRequest> {
         None
     }
 

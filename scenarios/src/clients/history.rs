@@ -7,6 +7,7 @@
 use crate::words::Notation;
 use seedfast_core::NodeId;
 use seedfast_core::paxos::observe::CommandSeen;
+use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
 /// A key of the workload: a list that only grows, or a register.
@@ -247,19 +248,26 @@ impl History {
     }
 
     /// Records which client sends the request of an operation, and under which name.
-    pub(crate) fn name(&mut self, operation: OperationIndex, client: u8, command: CommandSeen) {
+    pub(crate) fn set_request(&mut self, operation: OperationIndex, client: u8, command: CommandSeen) {
         self.operations[operation.0 as usize].request = Some((client, command));
     }
 
-    /// Returns the history as it was after the entry with this number.
-    pub(crate) fn until(&self, last: u32) -> History {
-        let mut earlier = self.clone();
-        earlier.entries.truncate(last as usize + 1);
-        earlier.operations.retain(|operation| operation.invoked <= last);
-        for operation in &mut earlier.operations {
-            operation.ended.take_if(|(entry, _)| *entry > last);
+    /// Returns the history of one key as it was after these entries.
+    pub(crate) fn of_key(&self, key: Key, entries: &[HistoryEntry]) -> History {
+        let mut part = History::default();
+        let mut indices = BTreeMap::new();
+        for entry in entries {
+            let operation = &self.operations[entry.operation.0 as usize];
+            match &operation.ended {
+                _ if operation.key != key => {}
+                Some((_, end)) if entry.end => part.end(entry.time, indices[&entry.operation], end.clone()),
+                _ => {
+                    let index = part.invoke(entry.time, operation.process, key, operation.function);
+                    indices.insert(entry.operation, index);
+                }
+            }
         }
-        earlier
+        part
     }
 
     /// Records, before an operation ends, the node that it was last sent to, and why there is no reply, if there is

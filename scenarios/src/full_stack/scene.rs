@@ -13,7 +13,7 @@ use seedfast_core::{Geometry, Incarnation, Instant, NodeId, Process, Start, paxo
 use seedfast_runtime_sim::{AsyncClient, AsyncNode};
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Damage, Formatted, NamedRequest, Plan, Progress, Scene, Seen,
+    ClientId, ClientInput, ClientOutbox, Damage, Formatted, Plan, Progress, RejectedRequest, Scene, Seen,
     Violation,
 };
 use std::cell::{OnceCell, RefCell};
@@ -237,7 +237,7 @@ impl Scene for FullStack {
         self.inner.borrow_mut().finish(at)
     }
 
-    fn rejected_request(&self) -> Option<NamedRequest> {
+    fn rejected_request(&self) -> Option<RejectedRequest> {
         self.inner.borrow().rejected_request()
     }
 

@@ -6,8 +6,8 @@
 //! every operation has to succeed in time.
 
 use crate::client::operations::{PlannedOperation, ReadMode, Verbs};
-use crate::client::{Answered, Ledger, SentRequest};
-use crate::history::{Cause, Function, OperationEnd};
+use crate::client::{Answered, Ledger, SentRequest, rejection};
+use crate::history::{Cause, Function, OperationEnd, OperationIndex};
 use crate::paxos_scene::PaxosScene;
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::observe::CommandSeen;
@@ -51,10 +51,23 @@ impl<R: Runtime> LedgerWriter<R> {
     }
 
     fn problem(&self, what: &str) {
-        let what = format!("the client library beside client {}: {what}", self.client.0);
+        self.write(|ledger| _ = ledger.problem.get_or_insert(self.violation(what)));
+    }
+
+    /// Reports a wrong response to the request of an operation.
+    fn reject(&self, operation: OperationIndex, what: &str) {
         self.write(|ledger| {
-            ledger.problem.get_or_insert(Violation { invariant: "reply".into(), what });
+            let violation = self.violation(what);
+            if let Some((client, command)) = ledger.history.operations()[operation.0 as usize].request {
+                ledger.rejected.get_or_insert(rejection(client, command, &violation));
+            }
+            ledger.problem.get_or_insert(violation);
         });
+    }
+
+    fn violation(&self, what: &str) -> Violation {
+        let what = format!("the client library beside client {}: {what}", self.client.0);
+        Violation { invariant: "reply".into(), what }
     }
 }
 
@@ -191,7 +204,7 @@ async fn carry_out<R: Runtime>(
                 (end, None)
             }
             Err(what) => {
-                record.problem(&what);
+                record.reject(index, &what);
                 (OperationEnd::Info, None)
             }
         },
@@ -200,7 +213,7 @@ async fn carry_out<R: Runtime>(
                 why @ (FailureReason::Malformed | FailureReason::InvalidReply(_) | FailureReason::Stale),
             ) = &failed
             {
-                record.problem(&format!("{:?} was refused: {why}", operation.function));
+                record.reject(index, &format!("{:?} was refused: {why}", operation.function));
             }
             match failed {
                 Failed::Refused(why) => (OperationEnd::Fail, cause_of(&why)),

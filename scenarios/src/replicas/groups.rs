@@ -19,8 +19,8 @@ use seedfast_core::{
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, Fault, Formatted, NamedRequest, Plan,
-    PlanNumbers, Probe, Progress, Scenario, Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, Fault, Formatted, Plan, PlanNumbers, Probe,
+    Progress, RejectedRequest, Scenario, Scene, Seen, Violation,
 };
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -224,9 +224,9 @@ impl Scene for GroupsScene {
             .try_for_each(|group| self.scenes[group].finish(at).map_err(|found| self.blame(group, found)))
     }
 
-    fn rejected_request(&self) -> Option<NamedRequest> {
+    fn rejected_request(&self) -> Option<RejectedRequest> {
         let request = self.scenes[self.exported].rejected_request()?;
-        Some(NamedRequest {
+        Some(RejectedRequest {
             client: request.client * self.scenes.len() as u8 + self.exported as u8,
             ..request
         })

@@ -88,7 +88,6 @@ impl RunStatus {
             .into_iter()
             .find(|failures| failures.first().is_some_and(|first| first.violation() == *violation))
             .unwrap_or_else(|| vec![FailureRecord::of_sentence(&violation.invariant, &violation.what)]);
-        failures[0].request = scene.rejected_request();
         let context = scene.failure_context();
         for failure in &mut failures {
             // It comes first, because a report cuts the last lines of a long remark.

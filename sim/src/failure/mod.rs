@@ -79,13 +79,15 @@ pub struct NamedOperation {
     pub completed: Option<u64>,
 }
 
-/// The request of an operation. Unlike times, its key tells the operations of a pipeline apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NamedRequest {
+/// A request whose response a judge has rejected. Unlike times, its key tells the operations of a pipeline apart.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RejectedRequest {
     /// The number of its client.
     pub client: u8,
     /// What all its attempts have in common.
     pub key: RequestKey,
+    /// The judge's verdict. The run may have ended with another violation.
+    pub violation: Violation,
 }
 
 /// A transaction of a cycle, with its dependency on the next one.
@@ -121,9 +123,6 @@ pub struct FailureRecord {
     pub lines: Vec<QuotedLine>,
     /// The operations that conflict.
     pub operations: Vec<NamedOperation>,
-    /// [The request](crate::Scene::rejected_request) whose response is wrong. Only the export of traces reads it.
-    #[serde(skip)]
-    pub request: Option<NamedRequest>,
     /// The cycle that the first operations form, in their order.
     pub cycle: Vec<CycleLink>,
     /// Texts of the user's programs or judges that contain the offending values.

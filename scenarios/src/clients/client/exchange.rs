@@ -3,12 +3,14 @@
 use super::attempts::cause_of;
 use super::call::{Call, CallKind};
 use super::operations::PlannedOperation;
-use super::{Answered, ClientRole, ClientTurn, Ledger, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient};
+use super::{
+    Answered, ClientRole, ClientTurn, Ledger, MILLI, SentRequest, WINDOW_TESTS, WorkloadClient, rejection,
+};
 use crate::history::{Cause, Key, OperationEnd};
 use crate::oracles::staleness;
 use seedfast_core::client::{OVER_QUOTA, Response, Status, TIME_UNKNOWN, Verb};
 use seedfast_core::{Instant, NodeId, SessionId};
-use seedfast_sim::ClientOutput;
+use seedfast_sim::{ClientOutput, Violation};
 
 /// A client with several operations in flight acknowledges responses late, but at most this many sequence numbers
 /// late.
@@ -49,7 +51,7 @@ impl WorkloadClient {
         call.send(to, acknowledged, turn.out);
         let operation = call.recorded.map(|(operation, _)| operation);
         if let Some(operation) = operation.filter(|_| !self.anonymous) {
-            turn.ledger.history.name(operation, self.number as u8, call.command());
+            turn.ledger.history.set_request(operation, self.number as u8, call.command());
         }
         turn.ledger.attempts.sent(self.number, to, turn.now, operation);
         // Responses may take longer than the first attempt waits for them.
@@ -76,7 +78,12 @@ impl WorkloadClient {
     /// Handles the result of a read that states its staleness.
     fn done_anywhere(&mut self, index: usize, response: &Response<'_>, turn: &mut ClientTurn<'_>) {
         let Some((stated, payload)) = response.payload.split_first_chunk() else {
-            return self.problem(turn.ledger, "a response does not state its staleness".into());
+            return self.reject(
+                index,
+                "reply",
+                turn.ledger,
+                "a response does not state its staleness".into(),
+            );
         };
         let (stated, call) = (u64::from_le_bytes(*stated), &self.calls[index]);
         let (1.., CallKind::Operation(operation), Some((read, _)), Some(allowed)) =
@@ -175,7 +182,11 @@ impl WorkloadClient {
     /// Handles bytes received from `node`.
     pub(super) fn receive(&mut self, node: NodeId, bytes: &[u8], turn: &mut ClientTurn<'_>) {
         let Ok(response) = Response::decode(bytes) else {
-            return self.problem(turn.ledger, "a response is corrupt, although streams are reliable".into());
+            return self.violated(
+                "reply",
+                turn.ledger,
+                "a response is corrupt, although streams are reliable".into(),
+            );
         };
         let Some(index) = self.calls.iter().position(|call| call.is_answered_by(&response)) else {
             return;
@@ -193,7 +204,8 @@ impl WorkloadClient {
             Status::Done if call.staleness.is_some() => self.done_anywhere(index, &response, turn),
             Status::Done => self.done(index, &response, turn),
             Status::Overloaded if call.is_exempt_from(response.payload, &self.workload) => {
-                self.violated(
+                self.reject(
+                    index,
                     "I48",
                     turn.ledger,
                     "a request that adds nothing was refused for the quota".into(),
@@ -234,7 +246,9 @@ impl WorkloadClient {
             }
             // The RESP server sends some reads through the log.
             Status::InDoubt if call.verb == Verb::Query && !self.anonymous => {
-                self.problem(
+                self.reject(
+                    index,
+                    "reply",
                     turn.ledger,
                     "a read outside the log is in doubt, although it has no effect".into(),
                 );
@@ -266,7 +280,8 @@ impl WorkloadClient {
                 let end = if call.certainly_refused() { OperationEnd::Fail } else { OperationEnd::Info };
                 self.finish(index, end, cause, turn);
             }
-            Status::Unsupported => self.violated(
+            Status::Unsupported => self.reject(
+                index,
                 "I38",
                 turn.ledger,
                 "a request that every build of the run supports was refused as too new".into(),
@@ -276,7 +291,7 @@ impl WorkloadClient {
                     "a request with {} bytes was refused as malformed or too long",
                     call.payload.len()
                 );
-                self.problem(turn.ledger, what);
+                self.reject(index, "reply", turn.ledger, what);
             }
             Status::SessionUnknown if call.verb == Verb::Command => {
                 if call.session == self.session && !(is_obstinate && self.random.below(2) == 0) {
@@ -295,7 +310,7 @@ impl WorkloadClient {
                     "{:?} was returned for {:?} {} of session {:x}, which is outside every session or still in flight",
                     response.status, call.verb, call.sequence, call.session.0
                 );
-                self.problem(turn.ledger, what);
+                self.reject(index, "reply", turn.ledger, what);
             }
         }
     }
@@ -410,7 +425,14 @@ impl WorkloadClient {
 
     /// Reports that the response to a call violates an invariant.
     fn reject(&self, index: usize, invariant: &str, ledger: &mut Ledger, what: String) {
-        ledger.rejected.get_or_insert(self.calls[index].command());
+        if !self.anonymous {
+            let violation = Violation { invariant: invariant.into(), what: what.clone() };
+            ledger.rejected.get_or_insert(rejection(
+                self.number as u8,
+                self.calls[index].command(),
+                &violation,
+            ));
+        }
         self.violated(invariant, ledger, what);
     }
 }

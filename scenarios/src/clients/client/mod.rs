@@ -40,7 +40,8 @@ use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::observe::CommandSeen;
 use seedfast_core::random::Random;
 use seedfast_core::{Duration, Instant, NodeId, SessionId};
-use seedfast_sim::{ClientInput, ClientOutbox, ClientOutput, Violation};
+use seedfast_sim::otlp::RequestKey;
+use seedfast_sim::{ClientInput, ClientOutbox, ClientOutput, RejectedRequest, Violation};
 use std::collections::VecDeque;
 
 /// A request that was sent for the first time.
@@ -87,7 +88,13 @@ pub struct Ledger {
     /// The first invalid response.
     pub problem: Option<Violation>,
     /// The first request whose response a client or the scene has rejected.
-    pub rejected: Option<CommandSeen>,
+    pub rejected: Option<RejectedRequest>,
+}
+
+/// Returns the record of a request whose response violates an invariant.
+pub(crate) fn rejection(client: u8, command: CommandSeen, violation: &Violation) -> RejectedRequest {
+    let key = RequestKey { session: command.session.0, sequence: command.sequence };
+    RejectedRequest { client, key, violation: violation.clone() }
 }
 
 /// The time of a client's turn, and where its records and outputs go.
@@ -252,10 +259,6 @@ impl WorkloadClient {
         }
         self.proceed(turn);
         self.set_alarm(turn);
-    }
-
-    fn problem(&self, ledger: &mut Ledger, what: String) {
-        self.violated("reply", ledger, what);
     }
 
     fn violated(&self, invariant: &str, ledger: &mut Ledger, what: String) {

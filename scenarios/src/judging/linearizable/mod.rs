@@ -80,19 +80,23 @@ pub fn judge(history: &History, sampled: impl Fn(Key) -> bool) -> Result<(), Vio
     Ok(())
 }
 
-/// Returns the operation with whose end a history stops being linearizable.
+/// Returns the operation with whose end the checkers begin to refuse the key that [`judge`] reports.
 pub(crate) fn first_illegal(history: &History) -> Option<&Operation> {
-    let is_legal = |last: &u32| {
-        let earlier = history.until(*last);
-        let keys: BTreeSet<Key> = earlier.operations().iter().map(|operation| operation.key).collect();
-        let mut registers = keys.into_iter().filter(|key| matches!(key, Key::Register(_)));
-        appends::judge(&earlier).is_ok()
-            && registers.all(|key| check_register(&register_calls(&earlier, key)) != Finding::NotLinearizable)
+    let is_illegal = |history: &History, key: Key| match key {
+        Key::Register(_) => check_register(&register_calls(history, key)) == Finding::NotLinearizable,
+        Key::List(_) => appends::judge(history).is_err(),
+        Key::Store => false,
+    };
+    let keys: BTreeSet<Key> = history.operations().iter().map(|operation| operation.key).collect();
+    let key = match appends::judge(history) {
+        Err(refused) => refused.key,
+        Ok(()) => keys.into_iter().find(|key| is_illegal(history, *key))?,
     };
     // Every prefix of a linearizable history is linearizable.
-    let numbers: Vec<u32> = (0..history.entries().len() as u32).collect();
-    let entry = history.entries().get(numbers.partition_point(is_legal))?;
-    Some(&history.operations()[entry.operation.0 as usize])
+    let entries = history.entries();
+    let numbers: Vec<usize> = (0..entries.len()).collect();
+    let first = numbers.partition_point(|last| !is_illegal(&history.of_key(key, &entries[..=*last]), key));
+    Some(&history.operations()[entries.get(first)?.operation.0 as usize])
 }
 
 /// Judges a list by the search, which uses the longest read to cut off states that contradict it. An append in doubt

@@ -79,15 +79,14 @@ fn a_stale_read_is_refused() {
 
 #[test]
 fn the_first_illegal_operation_is_the_stale_read() {
-    let mut list = Story::default();
-    list.appended(1, 1).read(&[1]).appended(2, 2).read(&[1]).read(&[1, 2]).read(&[]);
-    let mut register = Story::default();
-    register.register(Function::Write { value: 1 }, OperationEnd::Written).reads(Some(1)).reads(Some(1));
-    assert_eq!(first_illegal(&register.history), None);
-    register.reads(None).reads(Some(1));
-    for Story { history, .. } in [list, register] {
-        assert_eq!(first_illegal(&history), Some(&history.operations()[3]));
-    }
+    let mut story = Story::default();
+    story.register(Function::Write { value: 1 }, OperationEnd::Written).reads(Some(1));
+    assert_eq!(first_illegal(&story.history), None);
+    story.reads(None).reads(Some(1));
+    assert_eq!(first_illegal(&story.history), Some(&story.history.operations()[2]));
+    // The judge reports a list before a register.
+    story.appended(1, 1).appended(2, 2).read(&[1]).read(&[1, 2]).read(&[]);
+    assert_eq!(first_illegal(&story.history), Some(&story.history.operations()[6]));
 }
 
 #[test]

@@ -19,7 +19,7 @@ use super::table::SessionTable;
 use super::{By, ProtocolStep, Verdict, broken};
 use crate::builds::initial_store;
 use crate::client::call::is_in_session;
-use crate::client::{Answered, SentRequest};
+use crate::client::{Answered, SentRequest, rejection};
 use crate::old_device;
 use crate::paxos_scene::{least_session_bytes, store_limits};
 use crate::words::short;
@@ -29,11 +29,12 @@ use seedfast_core::machine::TimeStep;
 use seedfast_core::paxos::observe::{CommandSeen, TIME_STEP, VERSION_DECIDED};
 use seedfast_core::paxos::{Slot, ValueId};
 use seedfast_core::{Duration, Instant, ObservationKind, SessionId, WallTime};
-use seedfast_sim::{BTreeMap, Schedule};
+use seedfast_sim::{BTreeMap, RejectedRequest, Schedule, Violation};
 
 /// A request, and the responses that the log allows for it.
 struct TrackedRequest {
     sent: SentRequest,
+    client: u8,
     /// The replies that are correct for it, or the session ids if it is a request for a session.
     replies: Vec<Vec<u8>>,
     opened: Vec<SessionId>,
@@ -58,6 +59,8 @@ pub struct ReferenceStore {
     step: Option<TimeStep>,
     /// The true time of the requests that are recorded next.
     pub(crate) now: Instant,
+    /// The number of their client.
+    pub(crate) client: u8,
     /// The first slot that the copy has not executed.
     next: Slot,
     batches: BySlot<Vec<(ValueId, Vec<CommandSeen>)>>,
@@ -69,7 +72,7 @@ pub struct ReferenceStore {
     /// Responses received before their slot was observed as applied: the leader can crash between the two.
     early: Vec<Answered>,
     /// The first request whose response differed from the copy's.
-    pub(crate) rejected: Option<CommandSeen>,
+    pub(crate) rejected: Option<RejectedRequest>,
     /// The last value with settings that a replica began to apply, and their version.
     upgrade: Option<(ValueId, u8)>,
     workload: Workload,
@@ -96,6 +99,7 @@ impl ReferenceStore {
             elapsed: ElapsedTime::default(),
             step: None,
             now: Instant::ZERO,
+            client: 0,
             next: Slot(0),
             batches: BySlot::default(),
             decided: Vec::new(),
@@ -130,6 +134,7 @@ impl ReferenceStore {
         let is_invalid = !replies.is_empty();
         let mut request = TrackedRequest {
             sent,
+            client: self.client,
             replies,
             is_invalid,
             opened: Vec::new(),
@@ -164,11 +169,17 @@ impl ReferenceStore {
     pub fn answered(&mut self, answered: Answered) -> Verdict {
         self.reads.retain(|read| *read != answered.command);
         match self.judge(&answered) {
-            Some(verdict) => verdict.inspect_err(|_| _ = self.rejected.get_or_insert(answered.command)),
+            Some(verdict) => verdict.inspect_err(|violation| self.reject(answered.command, violation)),
             None => {
                 self.early.push(answered);
                 Ok(())
             }
+        }
+    }
+
+    fn reject(&mut self, command: CommandSeen, violation: &Violation) {
+        if let Some(request) = self.requests.get(&command) {
+            self.rejected.get_or_insert(rejection(request.client, command, violation));
         }
     }
 
@@ -367,16 +378,13 @@ impl ReferenceStore {
     /// # Errors
     /// I24 if no slot of the log explains a response.
     pub fn finish(&mut self) -> Verdict {
-        self.early.iter().find(|answered| !self.is_only_decided(&answered.command)).map_or(Ok(()), |answered| {
-            self.rejected.get_or_insert(answered.command);
-            broken(
-                "I24",
-                format!(
-                    "the response to command {} of session {:x} was {:?}, which no slot of the log explains",
-                    answered.command.sequence, answered.command.session.0, answered.status
-                ),
-            )
-        })
+        let unexplained = self.early.iter().find(|answered| !self.is_only_decided(&answered.command));
+        let Some(&Answered { command, status, .. }) = unexplained else { return Ok(()) };
+        let what = format!(
+            "the response to command {} of session {:x} was {status:?}, which no slot of the log explains",
+            command.sequence, command.session.0
+        );
+        broken("I24", what).inspect_err(|violation| self.reject(command, violation))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Judges what the clients have written to their ledger: after each turn, and as a history at the end of the run.
 
 use super::PaxosScene;
-use crate::client::Ledger;
+use crate::client::{Ledger, rejection};
 use crate::history::{Key, OperationIndex};
 use crate::linearizable;
 use seedfast_core::Instant;
@@ -17,6 +17,7 @@ impl PaxosScene {
     pub(super) fn settle(&mut self, client: usize, now: Instant) {
         let probe = client + 1 == self.clients.len();
         self.replay.now = now;
+        self.replay.client = client as u8;
         for sent in self.ledger.sent.drain(..) {
             if sent.verb != Verb::Query {
                 self.judge.sent(sent.command);
@@ -33,7 +34,7 @@ impl PaxosScene {
             let acknowledged = if is_carried_out { self.judge.acknowledge(answered.command) } else { Ok(()) };
             let command = answered.command;
             if let Err(violation) = acknowledged.and_then(|()| self.replay.answered(answered)) {
-                self.ledger.rejected.get_or_insert(command);
+                self.ledger.rejected.get_or_insert(rejection(client as u8, command, &violation));
                 self.pending.get_or_insert(violation);
             }
         }
@@ -54,7 +55,7 @@ impl PaxosScene {
 
     /// Names the request of an operation. Unlike [`note`](Self::note), it is no turn of the client for the oracles.
     pub(crate) fn name_request(&mut self, operation: OperationIndex, client: ClientId, command: CommandSeen) {
-        self.ledger.history.name(operation, client.0, command);
+        self.ledger.history.set_request(operation, client.0, command);
     }
 
     pub(super) fn judge_history(&mut self) -> Result<(), Violation> {
@@ -63,9 +64,11 @@ impl PaxosScene {
             return Ok(());
         }
         let verdict = linearizable::judge(&self.ledger.history, |key| self.sampled(key));
-        if verdict.is_err() {
+        if let Err(violation) = &verdict
+            && violation.invariant == "I14"
+        {
             let request = linearizable::first_illegal(&self.ledger.history).and_then(|first| first.request);
-            self.ledger.rejected = request.map(|(_, command)| command);
+            self.ledger.rejected = request.map(|(client, command)| rejection(client, command, violation));
         }
         verdict
     }

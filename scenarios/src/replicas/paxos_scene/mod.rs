@@ -42,10 +42,10 @@ use seedfast_core::paxos::{Ballot, Config};
 use seedfast_core::{
     Geometry, GroupId, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process, paxos,
 };
-use seedfast_sim::otlp::{ExportDecoder, RequestKey};
+use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
-    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, NamedRequest, Plan,
-    Progress, Scene, Seen, Violation,
+    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Plan, Progress,
+    RejectedRequest, Scene, Seen, Violation,
 };
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -409,14 +409,8 @@ impl Scene for PaxosScene {
         self.judge_history()
     }
 
-    fn rejected_request(&self) -> Option<NamedRequest> {
-        let command = self.ledger.rejected.or(self.replay.rejected)?;
-        let mut requests = self.ledger.history.operations().iter().filter_map(|operation| operation.request);
-        let (client, _) = requests.find(|(_, name)| *name == command)?;
-        Some(NamedRequest {
-            client,
-            key: RequestKey { session: command.session.0, sequence: command.sequence },
-        })
+    fn rejected_request(&self) -> Option<RejectedRequest> {
+        self.ledger.rejected.clone().or_else(|| self.replay.rejected.clone())
     }
 
     fn effects(&self) -> BTreeMap<&'static str, u64> {

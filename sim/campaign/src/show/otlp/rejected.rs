@@ -3,7 +3,7 @@
 use super::masking::mask_value;
 use crate::base::text::clipped;
 use seedfast_sim::otlp::RequestKey;
-use seedfast_sim::{FailureRecord, NamedOperation, NamedRequest, Nanos, Outcome};
+use seedfast_sim::{NamedOperation, Nanos, Outcome, RejectedRequest, Violation};
 
 /// Maximum number of characters of a reason.
 const MAX_REASON: usize = 1000;
@@ -17,25 +17,24 @@ struct RejectedOperation {
 
 pub(super) struct RejectedOperations {
     operations: Vec<RejectedOperation>,
-    /// What the judges of the store name instead, with the reason.
-    request: Option<(NamedRequest, String)>,
+    /// What the judges of the store name instead.
+    request: Option<RejectedRequest>,
     /// The endpoint of the first client.
     nodes: u8,
 }
 
-fn reason_of(failure: &FailureRecord) -> String {
-    clipped(&mask_value(&format!("{}: {}", failure.identity.invariant, failure.what)), MAX_REASON)
+fn reason_of(violation: &Violation) -> String {
+    clipped(&mask_value(&format!("{}: {}", violation.invariant, violation.what)), MAX_REASON)
 }
 
 impl RejectedOperations {
     pub(super) fn of(outcome: &Outcome, nodes: u8) -> Self {
         let operations = outcome.failures.iter().flat_map(|failure| {
-            let reason = reason_of(failure);
+            let reason = reason_of(&failure.violation());
             let named = failure.operations.iter().cloned();
             named.map(move |operation| RejectedOperation { operation, reason: reason.clone(), request: None })
         });
-        let request =
-            outcome.failures.iter().find_map(|failure| Some((failure.request?, reason_of(failure))));
+        let request = outcome.rejected.clone();
         RejectedOperations { operations: operations.collect(), request, nodes }
     }
 
@@ -47,8 +46,9 @@ impl RejectedOperations {
         at: Nanos,
         request: &Option<String>,
     ) -> Option<String> {
-        if let Some((named, reason)) = &self.request {
-            return (*named == NamedRequest { client, key }).then(|| reason.clone());
+        if let Some(rejected) = &self.request {
+            return (rejected.client == client && rejected.key == key)
+                .then(|| reason_of(&rejected.violation));
         }
         self.operations.iter_mut().find_map(|rejected| {
             let NamedOperation { node, invoked, completed } = rejected.operation;

@@ -66,6 +66,10 @@ impl StreamDirection {
             self.values += 1;
             self.began = at;
         }
+        // Ended streams are kept, because a late chunk may still arrive, so they must not keep their buffers.
+        if self.undecoded.is_empty() {
+            self.undecoded = Vec::new();
+        }
         values
     }
 
