@@ -43,7 +43,7 @@ pub(crate) const EXAMPLES: &[&str] = &[
                         Exit codes: 0 done, or terminated on request; 1 the input of `inspect`, `verify`, `backup` \
                         or `restore` is damaged, or the cluster did not make the requested change; \
                         2 wrong usage, or this machine or this data directory does not allow it, and nothing was \
-                        changed; 3 a running replica could not continue."
+                        changed; 3 a replica could not start or continue, and a restart may help."
 )]
 pub(crate) struct CommandLine {
     #[command(subcommand)]

@@ -27,8 +27,8 @@ const DEFAULT_SIZE: u64 = 64 << 20;
 
 const SERVE_EXIT_CODES: &str = "Exit codes:
   0 terminated on request
-  2 wrong usage, or this machine, the data directory or a peer does not allow it
-  3 the protocol halted or panicked";
+  2 the flags or the files need a correction
+  3 a restart may help: the protocol halted or panicked, or a port or the directory is in use";
 
 const CALL_EXIT_CODES: &str = "Exit codes:
   0 the response was printed
