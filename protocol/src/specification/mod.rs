@@ -69,6 +69,10 @@ pub trait Specification: Clone + Send + Sync + 'static {
     #[doc(hidden)]
     const PAGE: Option<&'static str> = None;
 
+    /// The steps of which a protocol reports only one kind. A report misses none of them once the run has had one.
+    #[doc(hidden)]
+    const ALTERNATIVE_STEPS: &'static [&'static str] = &[];
+
     /// Checks a step of [`rules.node()`](RuleChecker::node), and applies it to the state.
     ///
     /// # Errors

@@ -435,6 +435,7 @@ where
 
     const NAME: &'static str = "Paxos";
     const REQUIRED_STEPS: &'static [&'static str] = &["Votes", "Decides"];
+    const ALTERNATIVE_STEPS: &'static [&'static str] = &["Proposes", "Replaces"];
     const PAGE: Option<&'static str> = Some("docs/protocols/paxos-specification.md");
     const RULES: &'static [&'static str] = &[
         OWN_BALLOTS,

@@ -3,7 +3,10 @@
 use crate::steps::panic_of;
 use crate::{violation_of, warnings};
 use seedfast_protocol::prelude::*;
-use seedfast_protocol::{BrokenRule, NoClients, RaftSpecification, RaftStep, RuleChecker, Specification};
+use seedfast_protocol::{
+    BrokenRule, NoClients, PaxosSpecification, PaxosStep, PeerSet, RaftSpecification, RaftStep, RuleChecker,
+    Specification,
+};
 
 /// The only voter of a Raft, which commits one entry.
 struct LoneLeader {
@@ -46,6 +49,27 @@ fn a_broken_rule_lists_the_steps_that_the_run_lacked() {
     let what = violation_of(&without("Appends").specification(RaftSpecification::new()), "Raft");
     assert!(what.contains("the run had no `Appends`, `Installs`, `Commits`,"), "{what}");
     assert!(what.contains("docs/protocols/raft-specification.md"), "{what}");
+}
+
+/// The only acceptor of a Paxos, which decides without a vote.
+struct HastyProposer;
+
+impl TypedProcess for HastyProposer {
+    type Message = ();
+
+    fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+        cx.step(|| PaxosStep::Proposes { ballot: 1_u8, slot: 0, value: 7_u8, acceptors: PeerSet::first(1) });
+        cx.step(|| PaxosStep::<u8, u8>::Decides { slot: 0, value: 7 });
+    }
+
+    fn receive(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
+}
+
+#[test]
+fn a_paxos_that_proposes_does_not_lack_the_step_of_caspaxos() {
+    let paxos = Protocol::without_clients("hasty", 1, |_| HastyProposer).faults(&[]);
+    let what = violation_of(&paxos.specification(PaxosSpecification::<u8, u8>::new()), "Paxos");
+    assert!(what.contains("`Votes`") && !what.contains("`Replaces`"), "{what}");
 }
 
 #[derive(Clone)]

@@ -63,6 +63,7 @@ struct StatedSpecification {
     /// The variants of its steps, each with whether the run has had it.
     variants: Vec<(&'static str, bool)>,
     required: &'static [&'static str],
+    alternatives: &'static [&'static str],
     page: Option<&'static str>,
     /// Whether it judges nothing, because it lacks the steps of old nodes.
     is_off: bool,
@@ -76,7 +77,9 @@ impl StatedSpecification {
     /// Returns the line for the report of a broken ready rule. A step that a node fails to report looks like a bug.
     fn advice(&self) -> Option<String> {
         let page = self.page?;
-        let unseen = self.variants.iter().filter(|(_, is_seen)| !is_seen);
+        let has_alternative = self.alternatives.iter().any(|name| self.has_seen(name));
+        let is_replaced = |name| has_alternative && self.alternatives.contains(name);
+        let unseen = self.variants.iter().filter(|(name, is_seen)| !is_seen && !is_replaced(name));
         let unseen: Vec<_> = unseen.map(|(name, _)| format!("`{name}`")).collect();
         let lacking =
             if unseen.is_empty() { String::new() } else { format!("the run had no {}; ", unseen.join(", ")) };
@@ -155,6 +158,7 @@ impl SpecificationSet {
             steps: 0,
             variants: variants.iter().map(|variant| (*variant, false)).collect(),
             required: S::REQUIRED_STEPS,
+            alternatives: S::ALTERNATIVE_STEPS,
             page: S::PAGE,
             is_off: false,
         });
