@@ -83,10 +83,15 @@ fn find_checkout(given: Option<&Path>, directory: &Path) -> Result<PathBuf, User
         }
     };
     found.ok_or_else(|| {
-        let place = given.map_or("near the crate".to_owned(), |path| format!("in {}", path.display()));
-        UserError::new(format!(
-            "there is no checkout of Seedfast {VERSION} {place}: name one with --checkout DIR, or a repository with --git URL"
-        ))
+        UserError::new(match given {
+            Some(path) => format!(
+                "{} is no checkout of Seedfast {VERSION}: name one of that version, or run `cargo sim new` in a checkout of another",
+                path.display()
+            ),
+            None => format!(
+                "there is no checkout of Seedfast {VERSION} near the crate: name one with --checkout DIR, or a repository with --git URL"
+            ),
+        })
     })
 }
 
