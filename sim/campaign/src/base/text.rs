@@ -170,6 +170,11 @@ pub(crate) fn with_short_sets(text: &str) -> String {
     short
 }
 
+/// Returns the description of a violation for a line of a report that is indented by two spaces.
+pub(crate) fn indented_violation(what: &str) -> String {
+    abbreviated(&with_short_sets(what)).replace('\n', "\n  ")
+}
+
 /// Makes one line of at most about `width` characters.
 pub(crate) fn clipped(text: &str, width: usize) -> String {
     match text.char_indices().nth(width) {

@@ -25,7 +25,7 @@ mod tests;
 
 use crate::base::files;
 use crate::base::identity::BuildIdentity;
-use crate::base::text::Console;
+use crate::base::text::{Console, indented_violation};
 use crate::base::user_error::UserError;
 use crate::base::watchdog;
 use crate::base::{panics, secrets};
@@ -90,7 +90,7 @@ pub(crate) fn show(
                 paint.bad("BROKEN"),
                 drawing.title(),
                 paint.bold(&violation.invariant),
-                violation.what
+                indented_violation(&violation.what)
             )
         }
         None => format!("{}  {}\n\n", paint.good("HELD"), drawing.title()),

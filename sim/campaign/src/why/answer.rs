@@ -2,7 +2,7 @@
 
 use super::curve::{FailureShare, Rise};
 use super::search::{BranchResults, LIKELY};
-use crate::base::text::{Paint, abbreviated, count};
+use crate::base::text::{Paint, count, indented_violation};
 use crate::show::Drawing;
 use crate::shrink::case::time;
 use seedfast_sim::{Broken, Nanos};
@@ -83,7 +83,7 @@ impl WhyAnswer<'_> {
             text,
             "  {}  {}",
             paint.bold(&broken.violation.invariant),
-            abbreviated(&broken.violation.what)
+            indented_violation(&broken.violation.what)
         );
         let _ = writeln!(text, "  {}\n", paint.dim(&format!("detected at {}", time(broken.at))));
         let _ = writeln!(

@@ -30,7 +30,7 @@ mod verdict;
 use crate::base::hint::ReplayHint;
 use crate::base::progress::Meter;
 use crate::base::seeds;
-use crate::base::text::{Console, Paint, abbreviated};
+use crate::base::text::{Console, Paint, abbreviated, with_short_sets};
 use crate::base::user_error::UserError;
 use crate::explore::requests::pool_with_controls;
 use crate::options::commands::{DEFAULT_DIRECTORY, FixedArgs};
@@ -375,7 +375,7 @@ impl FixCheck<'_> {
         }
         let paint = console.paint();
         let mut text: String = items.iter().map(|item| item.text(paint)).collect();
-        let indented = |what: &str| abbreviated(what).replace('\n', "\n               ");
+        let indented = |what: &str| abbreviated(&with_short_sets(what)).replace('\n', "\n               ");
         text += &format!("  old failure  {}\n{}", indented(&violation(&self.bundle)), evidence.text());
         if let Some((what, path)) = found {
             let replay = ReplayHint::Seed.replay_of(&path);
