@@ -4,7 +4,7 @@ use crate::steps::panic_of;
 use crate::{violation_of, warnings};
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{
-    BrokenRule, NoClients, PaxosSpecification, PaxosStep, PeerSet, RaftSpecification, RaftStep, RuleChecker,
+    BrokenRule, NoClients, PaxosSpecification, PaxosStep, RaftSpecification, RaftStep, RuleChecker,
     Specification,
 };
 
