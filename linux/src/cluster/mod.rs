@@ -330,9 +330,7 @@ impl Cluster {
     /// path refers. A file that begins with `#!` or is an ELF file may be executed.
     #[track_caller]
     pub fn file(mut self, path: impl Into<String>, contents: impl Into<Vec<u8>>) -> Self {
-        let path = path.into();
-        let contents = self.share_contents(&path, contents.into(), None);
-        self.last().files.push((path, contents));
+        self.add_files(vec![(path.into(), contents.into(), None)]);
         self.changed()
     }
 

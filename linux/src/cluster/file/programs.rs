@@ -87,10 +87,7 @@ pub(super) fn add(
     for entry in program.get("env").map_or(Ok(Vec::new()), |env| env.entries("{ PORT = \"80\" }"))? {
         cluster = cluster.env(variable(entry)?, entry.word()?);
     }
-    for (path, bytes, origin) in files.copied {
-        let contents = cluster.share_contents(&path, bytes, origin);
-        cluster.last().files.push((path, contents));
-    }
+    cluster.add_files(files.copied);
     for (path, bytes, _) in &templates.copied {
         let text = decode(bytes)
             .map_err(|why| program.mistake(format!("cannot read the template {path}: {why}")))?;

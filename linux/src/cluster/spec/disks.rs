@@ -81,23 +81,30 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the one copy of a file's contents, which an earlier program may have already.
-    pub(crate) fn share_contents(
-        &self,
-        path: &str,
-        bytes: Vec<u8>,
-        origin: Option<FileOrigin>,
-    ) -> Arc<FileContents> {
-        let mut earlier = self.programs.iter().rev().skip(1).flat_map(|program| &program.files);
-        let is_alike = |contents: &FileContents| {
-            contents.origin.as_ref().map(|own| &own.path) == origin.as_ref().map(|origin| &origin.path)
+    /// Gives files to the program that was added last. It shares the contents that an earlier program has already.
+    pub(crate) fn add_files(&mut self, files: Vec<(String, Vec<u8>, Option<FileOrigin>)>) {
+        let mut earlier: BTreeMap<&str, Vec<&Arc<FileContents>>> =
+            files.iter().map(|(path, ..)| (path.as_str(), Vec::new())).collect();
+        for (path, contents) in self.programs.iter().rev().skip(1).flat_map(|program| &program.files) {
+            earlier.get_mut(path.as_str()).into_iter().for_each(|same_path| same_path.push(contents));
+        }
+        let find_shared = |(path, bytes, origin): &(String, Vec<u8>, Option<FileOrigin>)| {
+            let source = origin.as_ref().map(|origin| &origin.path);
+            let is_equal = |contents: &FileContents| {
+                contents.origin.as_ref().map(|own| &own.path) == source && contents[..] == *bytes
+            };
+            earlier[path.as_str()].iter().copied().find(|contents| is_equal(contents)).cloned()
         };
-        match earlier.find(|(own, contents)| own == path && is_alike(contents) && contents[..] == bytes) {
-            Some((_, contents)) => {
-                FileContents::discard(bytes);
-                contents.clone()
-            }
-            None => Arc::new(FileContents::for_jobs(bytes).with_origin(origin)),
+        let shared: Vec<_> = files.iter().map(find_shared).collect();
+        for ((path, bytes, origin), shared) in files.into_iter().zip(shared) {
+            let contents = match shared {
+                Some(contents) => {
+                    FileContents::discard(bytes);
+                    contents
+                }
+                None => Arc::new(FileContents::for_jobs(bytes).with_origin(origin)),
+            };
+            self.last().files.push((path, contents));
         }
     }
 }

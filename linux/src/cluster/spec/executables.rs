@@ -204,7 +204,10 @@ fn add_with_links(path: &Path, paths: &mut Vec<VisiblePath>) {
 
 impl ProgramSpec {
     pub(crate) fn own_file(&self, path: &Path) -> Option<&[u8]> {
-        let (_, contents) = self.files.iter().rfind(|(own, _)| self.directory().join(own) == path)?;
+        // A project has many files, and joining a path costs far more than a search for its name.
+        let name = path.file_name()?.to_str()?;
+        let mut candidates = self.files.iter().filter(|(own, _)| own.contains(name));
+        let (_, contents) = candidates.rfind(|(own, _)| self.directory().join(own) == path)?;
         contents.origin.iter().for_each(|origin| origin.is_inspected.store(true, Ordering::Relaxed));
         Some(contents)
     }

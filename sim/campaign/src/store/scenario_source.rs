@@ -33,6 +33,8 @@ pub struct ScenarioSource {
     saved: Option<ScenarioInputs>,
     /// What was read, with whole hashes and with the first texts, whether they are private or not.
     read: ScenarioInputs,
+    /// The size of those texts.
+    text_bytes: usize,
     /// The files that are short enough texts for a bundle.
     short_texts: BTreeSet<String>,
     /// The files on whose contents every run depends.
@@ -58,6 +60,7 @@ impl ScenarioSource {
             directory,
             saved: saved.cloned(),
             read,
+            text_bytes: 0,
             short_texts: BTreeSet::new(),
             needed: BTreeSet::new(),
             copied: BTreeMap::new(),
@@ -407,8 +410,9 @@ impl ScenarioSource {
         };
         self.short_texts.insert(path.to_owned());
         // A project may be large, so further texts are read again when a bundle needs them.
-        if self.read.texts.values().map(String::len).sum::<usize>() + text.len() <= TEXT_BYTES {
-            self.read.texts.insert(path.to_owned(), text.to_owned());
+        if self.text_bytes + text.len() <= TEXT_BYTES {
+            let former = self.read.texts.insert(path.to_owned(), text.to_owned());
+            self.text_bytes = self.text_bytes + text.len() - former.map_or(0, |former| former.len());
         }
     }
 }
