@@ -9,8 +9,16 @@ use std::ops::Range;
 /// What ends a URL in a text.
 const URL_ENDS: &str = " \t\r\n\"'`<>\\#";
 /// The headers that are recognised outside a message, as in a line of a log. So are those that begin with `X-`.
-const WELL_KNOWN_HEADERS: &str =
-    "api-key apikey authentication-info authorization cookie private-token proxy-authorization set-cookie";
+const WELL_KNOWN_HEADERS: [&str; 8] = [
+    "api-key",
+    "apikey",
+    "authentication-info",
+    "authorization",
+    "cookie",
+    "private-token",
+    "proxy-authorization",
+    "set-cookie",
+];
 /// The parts of a header's name that make it secret, whatever its other words and its value.
 const SECRET_HEADER_PARTS: [&str; 6] = ["auth", "cookie", "api-key", "apikey", "secret", "password"];
 const QUOTES: [char; 2] = ['"', '\''];
@@ -37,8 +45,8 @@ pub fn is_secret_header(name: &str, value: &str) -> bool {
 }
 
 fn is_header_name(name: &str) -> bool {
-    let lower = name.to_ascii_lowercase();
-    lower.starts_with("x-") || WELL_KNOWN_HEADERS.split(' ').any(|known| known == lower)
+    matches!(name.as_bytes(), [b'x' | b'X', b'-', ..])
+        || WELL_KNOWN_HEADERS.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
 /// Returns the range from `start` to the first of the characters `ends`.
@@ -49,7 +57,7 @@ fn until(text: &str, start: usize, ends: &str) -> Range<usize> {
 /// Splits a text into the name at its end, and what precedes that.
 fn split_name(text: &str) -> (&str, &str) {
     let before =
-        text.trim_end_matches(|letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter));
+        text.trim_end_matches(|letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_'));
     // The letter of an escaped line break is no part of a name.
     let is_escape = before.ends_with('\\') && text[before.len()..].starts_with('n');
     text.split_at(before.len() + usize::from(is_escape))
