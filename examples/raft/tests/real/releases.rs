@@ -1,4 +1,4 @@
-//! The data directories that the example has written with earlier releases (`dev/fixtures/`).
+//! The data directories that the example has written with releases (`dev/fixtures/`).
 
 use crate::nodes::RealNodes;
 use crate::{RAFT, connect, repeat_until};
@@ -7,7 +7,7 @@ use raft::StoreResponse::{Value, Written};
 
 #[test]
 fn stored_clusters_have_their_keys_and_take_writes() {
-    for release in ["0.1.5", "0.1.6"] {
+    for release in ["0.1.5", "0.1.6", "0.2.0"] {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let nodes = RealNodes::stored(RAFT, directory.path(), release, "raft");
         let mut client = connect(&nodes);

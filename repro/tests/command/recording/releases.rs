@@ -81,6 +81,7 @@ fn a_recording_is_reproduced_or_read_and_its_commit_named() {
                 "0.1.5" => "2a95b12",
                 "0.1.6" => "f2496c5",
                 "0.1.7" => "bfc6965",
+                "0.2.0" => "eefc557",
                 _ => "",
             };
             ran.exits(3).prints(", all intact").prints(&format!("with commit {commit}"));
