@@ -1,4 +1,6 @@
 //! The data directories that the example has written with releases (`dev/fixtures/`).
+//!
+//! Each cluster was formatted with `--name released --size 1MiB`, so that it starts at any addresses.
 
 use crate::nodes::RealNodes;
 use crate::{RAFT, connect, repeat_until};
