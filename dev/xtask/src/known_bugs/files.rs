@@ -3,7 +3,6 @@
 use crate::benchmark_files::{self, BenchmarkFile};
 use crate::{TaskResult, cannot, executables, shell};
 use std::path::Path;
-use tempfile::NamedTempFile;
 
 pub(super) const DIRECTORY: &str = "examples/known-bugs";
 
@@ -35,27 +34,6 @@ impl BenchmarkFile {
 
     pub(super) fn is_of_repository(&self) -> bool {
         Path::new(&self.path()).parent() == Some(Path::new(DIRECTORY))
-    }
-
-    /// Returns the text with the defaults in place of the parameters, which release 0.1.2 lacks.
-    fn without_parameters(&self) -> String {
-        let text: String =
-            self.text.split_inclusive('\n').filter(|line| !line.starts_with("parameters =")).collect();
-        let parameters = self.table.get("parameters").and_then(toml::Value::as_table).into_iter().flatten();
-        parameters.fold(text, |text, (name, value)| {
-            text.replace(
-                &format!("{{{name}}}"),
-                &value.as_str().map_or_else(|| value.to_string(), str::to_owned),
-            )
-        })
-    }
-
-    /// Writes that text beside the original, so that its relative paths stay valid.
-    pub(super) fn copy_without_parameters(&self) -> TaskResult<NamedTempFile> {
-        let copy = NamedTempFile::with_suffix_in(".toml", shell::root().join(DIRECTORY))
-            .or_else(|error| cannot(format!("{DIRECTORY} cannot be written: {error}")))?;
-        shell::write(copy.path(), self.without_parameters())?;
-        Ok(copy)
     }
 
     /// Provides what the file needs: `NAME=VERSION` of conda-forge, a program in C, or a package of Debian.
@@ -93,10 +71,7 @@ mod tests {
             let setting = file.required("control").unwrap().strip_prefix("--set ").unwrap();
             let (name, value) = setting.split_once('=').unwrap();
             assert_ne!(file.table["parameters"][name].as_str(), Some(value), "{}", file.name);
-            let placeholder = format!("{{{name}}}");
-            let expanded = file.without_parameters();
-            assert!(file.text.contains(&placeholder) && !expanded.contains(&placeholder), "{}", file.name);
-            assert!(!toml::from_str::<toml::Table>(&expanded).unwrap().contains_key("parameters"));
+            assert!(file.text.contains(&format!("{{{name}}}")), "{}", file.name);
         }
     }
 }

@@ -1,13 +1,11 @@
 //! `cargo xtask known-bugs`: measures the processor time until campaigns find the bugs of `examples/known-bugs`.
 
-mod causes;
 mod files;
-mod protocols;
 mod search;
 
 use crate::benchmark_files::{self, BenchmarkFile};
 use crate::campaign::{Flavour, build};
-use crate::{TaskResult, cannot, failed, shell};
+use crate::{TaskResult, cannot, failed};
 use search::{BugCampaign, BugEffort, BugSymptom};
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -17,7 +15,7 @@ const SEARCH_DISTANCE: u64 = 1_000_003;
 
 #[derive(clap::Args)]
 pub(crate) struct KnownBugsArgs {
-    /// Beginnings of names (redis, etcd-lock), or the groups files, without-rules, tuning, kept-out and protocols [default: all]
+    /// Beginnings of names (redis, etcd-lock), or the groups files, without-rules, tuning and kept-out [default: all]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
     /// Further cluster files, whose programs are installed. Without a NAME, only these are measured
@@ -41,20 +39,12 @@ pub(crate) struct KnownBugsArgs {
     /// Compare with this `seedfast`, over the files without `[rules]`
     #[arg(long, value_name = "FILE")]
     other_binary: Option<PathBuf>,
-    /// Instead, count the reports that show the events which `causes.txt` lists for their bugs
-    #[arg(long, conflicts_with_all = ["searches", "controls", "other_binary", "files"])]
-    causes: bool,
 }
 
 pub(crate) fn run(args: &KnownBugsArgs) -> TaskResult {
-    let mut files = files::read()?;
-    if args.causes {
-        files.extend(benchmark_files::read(causes::FURTHER_FILES)?);
-    }
+    let files = files::read()?;
     let further = benchmark_files::read_paths(&args.files)?;
-    let is_known = |name: &String| {
-        files.iter().any(|file| file.is_called(name)) || protocols::BUGS.iter().any(|bug| bug.is_called(name))
-    };
+    let is_known = |name: &String| files.iter().any(|file| file.is_called(name));
     if let Some(unknown) = args.names.iter().find(|name| !is_known(name)) {
         return cannot(format!("no bug begins with `{unknown}`; {}/README.md lists them", files::DIRECTORY));
     }
@@ -62,48 +52,25 @@ pub(crate) fn run(args: &KnownBugsArgs) -> TaskResult {
         return cannot("--budget is 0; give the processor time of one search, such as 30s");
     }
     let base = args.base.map_or_else(|| RandomState::new().hash_one(()) >> 32, u64::from);
-    if !args.causes {
-        println!("--base {base} --budget {} --searches {}", args.budget, args.searches);
-    }
+    println!("--base {base} --budget {} --searches {}", args.budget, args.searches);
     let mut benchmark = BugBenchmark { args, base, found: 0, pairs: Vec::new(), problems: Vec::new() };
     let names = if args.names.is_empty() && further.is_empty() { &[String::new()][..] } else { &args.names };
     let files = Vec::from_iter(
         files.iter().filter(|file| names.iter().any(|name| file.is_called(name))).chain(&further),
     );
-    if args.causes && files.is_empty() {
-        return cannot("--causes measures only cluster files; name one, or the group `files`");
-    }
-    if !files.is_empty() {
-        files
-            .iter()
-            .filter(|file| args.causes || file.is_of_repository())
-            .try_for_each(|file| file.install())?;
-        let binary = args.binary.clone().map_or_else(|| build(Flavour::USUAL).map(|built| built.path), Ok)?;
-        if args.causes {
-            return causes::count(&files, &binary, args.base, args.budget.as_secs_f64());
-        }
-        for file in files {
-            // A seed draws nearly the same faults for all files, so that one lucky seed would decide the mean.
-            benchmark.base = base + file.seed_offset();
-            // One file that cannot run does not waste the time of all others.
-            if let Err(why) = benchmark.measure_file(file, &binary) {
-                benchmark.problems.push(format!("{}: {why}", file.name));
-            }
-        }
-        benchmark.compare("all files", |_| true);
-        benchmark.compare("kept out of tuning", |pair| pair.is_kept_out);
-        benchmark.compare("further files", |pair| pair.is_further);
-    }
-    benchmark.base = base;
-    for bug in protocols::BUGS.iter().filter(|bug| names.iter().any(|name| bug.is_called(name))) {
-        let symptom = BugSymptom { breaks: bug.breaks, logs: None };
-        let built = bug.build();
-        if let Err(why) = built
-            .and_then(|(campaign, control)| benchmark.measure(bug.name, &campaign, Some(&control), &symptom))
-        {
-            benchmark.problems.push(format!("{}: {why}", bug.name));
+    files.iter().filter(|file| file.is_of_repository()).try_for_each(|file| file.install())?;
+    let binary = args.binary.clone().map_or_else(|| build(Flavour::USUAL).map(|built| built.path), Ok)?;
+    for file in files {
+        // A seed draws nearly the same faults for all files, so that one lucky seed would decide the mean.
+        benchmark.base = base + file.seed_offset();
+        // One file that cannot run does not waste the time of all others.
+        if let Err(why) = benchmark.measure_file(file, &binary) {
+            benchmark.problems.push(format!("{}: {why}", file.name));
         }
     }
+    benchmark.compare("all files", |_| true);
+    benchmark.compare("kept out of tuning", |pair| pair.is_kept_out);
+    benchmark.compare("further files", |pair| pair.is_further);
     println!("bugs found in every search: {}", benchmark.found);
     if benchmark.problems.is_empty() { Ok(()) } else { failed(benchmark.problems.join("\n")) }
 }
@@ -129,17 +96,15 @@ impl BugBenchmark<'_> {
     fn measure_file(&mut self, file: &BenchmarkFile, binary: &Path) -> TaskResult {
         let breaks = file.broken_invariants();
         let symptom = BugSymptom { breaks: &breaks, logs: file.header("logs") };
-        let campaign = BugCampaign::new(shell::command(binary), &file.path());
+        let campaign = BugCampaign::new(binary, &file.path());
         let control = file.header("control").map(|settings| {
-            let mut control = BugCampaign::new(shell::command(binary), &file.path());
+            let mut control = BugCampaign::new(binary, &file.path());
             control.settings.extend(settings.split(' ').map(str::to_owned));
             control
         });
         let ours = self.measure(&file.name, &campaign, control.as_ref(), &symptom)?;
         if let Some(binary) = self.args.other_binary.as_ref().filter(|_| file.has_default_draws()) {
-            let copy = file.is_of_repository().then(|| file.copy_without_parameters()).transpose()?;
-            let path = copy.as_ref().map_or_else(|| file.path(), |copy| shell::name(copy.path()));
-            let campaign = BugCampaign::new(shell::command(binary), &path);
+            let campaign = BugCampaign::new(binary, &file.path());
             let other = self.search(&campaign, &symptom)?;
             println!("{:32}{other}", "  the other binary");
             if ours.finds.is_empty() && !other.finds.is_empty() {

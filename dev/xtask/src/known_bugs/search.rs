@@ -3,6 +3,7 @@
 use crate::campaign::{lowest_failure, summary};
 use crate::{TaskResult, cannot, shell};
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// What distinguishes a bug from other failures of its scenario.
@@ -54,34 +55,20 @@ impl fmt::Display for BugEffort {
 
 /// A scenario, and the program with the command line of `seedfast` that runs it.
 pub(super) struct BugCampaign {
-    program: Command,
+    program: PathBuf,
     scenario: String,
     pub(super) settings: Vec<String>,
 }
 
 impl BugCampaign {
-    pub(super) fn new(program: Command, scenario: &str) -> Self {
-        BugCampaign { program, scenario: scenario.to_owned(), settings: Vec::new() }
+    pub(super) fn new(program: &Path, scenario: &str) -> Self {
+        BugCampaign { program: program.to_owned(), scenario: scenario.to_owned(), settings: Vec::new() }
     }
 
     fn command(&self, verb: &str) -> Command {
-        let mut command = shell::command(self.program.get_program());
-        command.envs(self.program.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        // With that variable, a replay of release 0.1.2 differs from the run.
+        let mut command = shell::command(&self.program);
         command.env_remove("RUST_BACKTRACE").args([verb, &self.scenario]).args(&self.settings);
         command
-    }
-
-    /// Returns the report of a campaign of one seed, if that fails. It is not shrunk, which would depend on real time.
-    pub(super) fn report(&self, seed: u64) -> TaskResult<Option<String>> {
-        let out = tempfile::tempdir().or_else(|error| cannot(format!("no temporary directory: {error}")))?;
-        let mut run = self.command("run");
-        run.args(["--jobs=1", "--rerun=0", "--watchdog=5m", "--no-shrink", "--out"]).arg(out.path());
-        let output = shell::output(run.arg(format!("--seeds={seed}..{}", seed + 1)))?;
-        let report = String::from_utf8_lossy(&output.stdout).into_owned();
-        // One seed alone is often doubtful, which has the same exit code.
-        let is_broken = report.lines().next_back().is_some_and(|verdict| verdict.starts_with("BROKEN"));
-        Ok(is_broken.then_some(report))
     }
 
     /// Adds one search of at most `budget` seconds to `effort`. Without a symptom, it ends at any failure.

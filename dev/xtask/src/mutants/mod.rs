@@ -77,7 +77,6 @@ use crate::{TaskResult, cannot, failed, shell};
 use list::Mutant;
 use search::MutantSearch;
 use std::hash::{BuildHasher, RandomState};
-use std::process::Command;
 
 /// Number of seeds of one campaign with a mutant.
 const SEEDS: u64 = 5000;
@@ -176,15 +175,6 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
 /// Returns the files with which the server omits syncs, for the controls of `cargo xtask power`.
 pub(crate) fn power_controls() -> TaskResult<ChangedFiles> {
     builder::apply_file("dev/guest/controls.toml")
-}
-
-/// Returns the commands that run a program with one of its mutants and without it. Only the oracles judge their runs.
-pub(crate) fn with_and_without(id: &str) -> TaskResult<(Command, Command)> {
-    let all = list::read()?;
-    let mutant = list::choose(&all, &[id.to_owned()])?.remove(0);
-    let builder = builder::MutantBuilder::new(&all)?;
-    let binary = |enabled| builder.binary(mutant.program(), enabled, Flavour::PRODUCTION);
-    Ok((binary(Some(&mutant))?.command(), binary(None)?.command()))
 }
 
 /// Makes the edits of one mutant in the working tree.
