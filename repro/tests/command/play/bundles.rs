@@ -129,7 +129,8 @@ fn standing_conditions_are_listed_and_end_when_they_are_cancelled() {
             millis => json!([format!("{text}; ended after {} ms", millis - from), until]),
         };
         [
-            ended("100 % of messages are lost, 100 % up to 9 s late", 0, network),
+            ended("100 % of messages are lost", 0, others),
+            ended("100 % of messages are up to 9 s late", 0, network),
             ended("50 % of reads fail", 0, others),
             ended("the clock of n0 runs 5 % fast", 0, others),
             json!(["the wall clock of n0 is 2 s behind", null]),

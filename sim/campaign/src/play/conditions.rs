@@ -42,18 +42,15 @@ impl Repairs {
     }
 
     fn of_network(schedule: &Schedule) -> Self {
-        let Network { tail, reordering, throttle, .. } = schedule.network;
         let network = calm_network(&schedule.network);
-        Repairs {
-            faults: vec![Fault::Degrade { from: None, to: None, network, lasts: schedule.end }],
-            outlasts_heal: tail > 0 || reordering > 0 || throttle > 0,
-        }
+        let repair = Fault::Degrade { from: None, to: None, network, lasts: schedule.end };
+        Repairs { faults: vec![repair], outlasts_heal: false }
     }
 
     fn of_disks(schedule: &Schedule) -> Self {
         let disk = calm_disk(&schedule.disk);
         let repair = |node| Fault::DiskDegrade { target: Target::Node(node), disk, lasts: schedule.end };
-        Repairs { faults: (0..schedule.nodes).map(repair).collect(), outlasts_heal: schedule.disk.stall > 0 }
+        Repairs { faults: (0..schedule.nodes).map(repair).collect(), outlasts_heal: false }
     }
 }
 
@@ -100,9 +97,17 @@ pub(super) fn remove(plan: &mut Plan) {
 /// would be a further fault, so those can only be removed.
 pub(super) fn of(plan: &Plan, wording: &FaultWording<'_>) -> Vec<(String, Repairs)> {
     let schedule = &plan.schedule;
+    let Schedule { network, disk, .. } = *schedule;
+    // A heal ends losses and errors, and leaves delays.
+    let losses = Network { tail: 0, reordering: 0, throttle: 0, ..network };
+    let delays = Network { loss: 0, duplication: 0, corruption: 0, ..network };
+    let stalls = Disk { stall: disk.stall, stall_max: disk.stall_max, ..Disk::default() };
+    let lasting = |repairs| Repairs { outlasts_heal: true, ..repairs };
     let mut all = vec![
-        (of_network(&schedule.network, Nanos::MAX).join(", "), Repairs::of_network(schedule)),
-        (of_disk(&schedule.disk, Nanos::MAX).join(", "), Repairs::of_disks(schedule)),
+        (of_network(&losses, Nanos::MAX).join(", "), Repairs::of_network(schedule)),
+        (of_network(&delays, Nanos::MAX).join(", "), lasting(Repairs::of_network(schedule))),
+        (of_disk(&Disk { stall: 0, ..disk }, Nanos::MAX).join(", "), Repairs::of_disks(schedule)),
+        (of_disk(&stalls, Nanos::MAX).join(", "), lasting(Repairs::of_disks(schedule))),
     ];
     all.retain(|(flaws, _)| !flaws.is_empty());
     let mut permanent = Vec::new();
