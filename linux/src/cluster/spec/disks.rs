@@ -86,7 +86,9 @@ impl Cluster {
         let mut earlier: BTreeMap<&str, Vec<&Arc<FileContents>>> =
             files.iter().map(|(path, ..)| (path.as_str(), Vec::new())).collect();
         for (path, contents) in self.programs.iter().rev().skip(1).flat_map(|program| &program.files) {
-            earlier.get_mut(path.as_str()).into_iter().for_each(|same_path| same_path.push(contents));
+            if let Some(same_path) = earlier.get_mut(path.as_str()) {
+                same_path.push(contents);
+            }
         }
         let find_shared = |(path, bytes, origin): &(String, Vec<u8>, Option<FileOrigin>)| {
             let source = origin.as_ref().map(|origin| &origin.path);
