@@ -99,7 +99,8 @@ impl GamePosition {
     pub(super) fn repair_after_heals(&mut self, run: &PlayedRun, level: &Level) -> bool {
         let wording = FaultWording::new(level.scenario, &run.plan.schedule);
         let injected = faults::injected(&run.plan.schedule, &run.trace, &wording);
-        for heal in injected.iter().filter(|fault| fault.course == FaultCourse::Heal) {
+        for heal in injected.iter().filter(|fault| fault.course == FaultCourse::Heal && fault.at < run.end())
+        {
             for repair in self.repeated.clone().into_iter().filter(|repair| repair.at <= heal.at) {
                 self.insert_once(Timed { at: heal.at + 1, ..repair });
             }
