@@ -170,9 +170,22 @@ pub(crate) fn with_short_sets(text: &str) -> String {
     short
 }
 
-/// Returns the description of a violation for a line of a report that is indented by two spaces.
-pub(crate) fn indented_violation(what: &str) -> String {
-    abbreviated(&with_short_sets(what)).replace('\n', "\n  ")
+/// Splits the description of a violation into the lines of a report.
+pub(crate) fn violation_lines(what: &str) -> Vec<String> {
+    const VIOLATION_LINES: usize = 18;
+    folded(&with_short_sets(what), VIOLATION_LINES)
+}
+
+/// Formats an invariant and its violation, indented as every command prints them.
+pub(crate) fn violation_text(invariant: &str, what: &str, paint: Paint) -> String {
+    // Indented, a header at the beginning of a line would not be recognised.
+    let mut lines = violation_lines(&secrets::mask(what));
+    if invariant == "panic" {
+        // The tested code has written these lines, which must not pass for those of the report.
+        let further = lines.iter_mut().skip(1).filter(|line| line.starts_with(|first| first != ' '));
+        further.for_each(|line| line.insert_str(0, "| "));
+    }
+    format!("  {}  {}\n", paint.bold(&invariant.replace('\n', " ")), lines.join("\n  "))
 }
 
 /// Makes one line of at most about `width` characters.

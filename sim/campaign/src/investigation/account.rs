@@ -1,6 +1,6 @@
 //! The middle of a failure's report: the faults that struck, and the story of the run.
 
-use crate::base::text::{clipped, count, folded, with_short_sets, wrapped};
+use crate::base::text::{clipped, count, folded, violation_lines, with_short_sets, wrapped};
 use crate::explain::faults::{self, FailureClue, FaultCourse, FaultWording, InjectedFault};
 use crate::explain::{self, FailureStory, HEADING_LINES, at_most, seconds, section};
 use crate::run::events;
@@ -20,7 +20,6 @@ const REPORT_LINES: usize = 53;
 /// Maximum number of lines before the account, without those of the violation, and after it.
 const FRAME_LINES: usize = 3 + 10;
 /// Maximum numbers of lines of the parts of a report.
-const VIOLATION_LINES: usize = 18;
 const SHRUNK_VIOLATION_LINES: usize = 5;
 const FAULT_LINES: usize = 7;
 const CONDITION_LINES: usize = 2;
@@ -34,11 +33,6 @@ const STORY_ROWS: usize = 24;
 const STORY_RECORDS: usize = 100_000;
 
 const UNSYNCED_BOOT_NOTE: &str = "its files were not durable yet, as in a new cluster's first minute; `durable_boot = true` leaves such seeds out";
-
-/// Splits the description of a violation into the lines of a report.
-pub(crate) fn violation_lines(what: &str) -> Vec<String> {
-    folded(&with_short_sets(what), VIOLATION_LINES)
-}
 
 /// Returns the number of lines that a report has left for the account of this violation.
 pub(crate) fn room_beside(what: &str) -> usize {

@@ -5,11 +5,11 @@ use super::{kinds, requests, with_more};
 use crate::base::hint::ReplayHint;
 use crate::base::identity::BuildIdentity;
 use crate::base::secrets;
-use crate::base::text::{Paint, clipped, count};
+use crate::base::text::{Paint, clipped, count, violation_text};
 use crate::engine::campaign::Signature;
 use crate::engine::worker::FailedSeed;
 use crate::explain::{seconds, section};
-use crate::investigation::account::{halts, violation_lines};
+use crate::investigation::account::halts;
 use seedfast_sim::Violation;
 use std::path::PathBuf;
 
@@ -18,18 +18,8 @@ const NOTICE_WIDTH: usize = 200;
 
 /// Formats what broke. `run` names the scenario and the seed, and `when` is the line below the violation.
 pub(crate) fn head(run: &str, invariant: &str, what: &str, when: &str, paint: Paint) -> String {
-    let mut lines = violation_lines(what);
-    if invariant == "panic" {
-        // The tested code has written these lines, which must not pass for those of the report.
-        lines
-            .iter_mut()
-            .skip(1)
-            .filter(|line| line.starts_with(|first| first != ' '))
-            .for_each(|line| line.insert_str(0, "| "));
-    }
-    let what = lines.join("\n  ");
-    let invariant = paint.bold(&invariant.replace('\n', " "));
-    format!("{}  {run}\n\n  {invariant}  {what}\n  {}\n", paint.bad("BROKEN"), paint.dim(when))
+    let violation = violation_text(invariant, what, paint);
+    format!("{}  {run}\n\n{violation}  {}\n", paint.bad("BROKEN"), paint.dim(when))
 }
 
 /// Formats what is shown of a failure at once. Its report may follow minutes later.

@@ -25,7 +25,7 @@ mod tests;
 
 use crate::base::files;
 use crate::base::identity::BuildIdentity;
-use crate::base::text::{Console, indented_violation};
+use crate::base::text::{Console, violation_text};
 use crate::base::user_error::UserError;
 use crate::base::watchdog;
 use crate::base::{panics, secrets};
@@ -84,14 +84,8 @@ pub(crate) fn show(
     let paint = console.paint();
     let mut text = match &outcome.broken {
         Some(broken) => {
-            let violation = &broken.violation;
-            format!(
-                "{}  {}\n\n  {}  {}\n",
-                paint.bad("BROKEN"),
-                drawing.title(),
-                paint.bold(&violation.invariant),
-                indented_violation(&violation.what)
-            )
+            let violation = violation_text(&broken.violation.invariant, &broken.violation.what, paint);
+            format!("{}  {}\n\n{violation}", paint.bad("BROKEN"), drawing.title())
         }
         None => format!("{}  {}\n\n", paint.good("HELD"), drawing.title()),
     };

@@ -28,7 +28,7 @@ pub use regression::{judge_bundle, replay_bundle};
 use crate::base::duration::human;
 use crate::base::hint::ReplayHint;
 use crate::base::secrets;
-use crate::base::text::{Paint, count, indented_violation};
+use crate::base::text::{Paint, count, violation_text};
 use crate::base::user_error::UserError;
 use crate::explain::faults::of_setting;
 use crate::run::executor::with_reads;
@@ -352,8 +352,7 @@ impl Shrunk {
         if !self.is_whole && self.case.plan.schedule.faults.len() >= before.faults.len().max(2) {
             text.push_str("  Nothing was gained: the time ended before any fault could be removed.\n\n");
         }
-        let what = indented_violation(&seen.what);
-        let _ = writeln!(text, "  {}  {what}", paint.bold(&signature.invariant));
+        text += &violation_text(&signature.invariant, &seen.what, paint);
         let _ = writeln!(text, "  {}\n", paint.dim(&self.headline()));
         for line in &self.faults {
             let _ = writeln!(text, "    {line}");

@@ -2,7 +2,7 @@
 
 use super::curve::{FailureShare, Rise};
 use super::search::{BranchResults, LIKELY};
-use crate::base::text::{Paint, count, indented_violation};
+use crate::base::text::{Paint, count, violation_text};
 use crate::show::Drawing;
 use crate::shrink::case::time;
 use seedfast_sim::{Broken, Nanos};
@@ -79,12 +79,7 @@ impl WhyAnswer<'_> {
             None => ("UNDECIDED", "no moment stands out in these runs".to_owned()),
         };
         let mut text = format!("{}  {scenario}, seed {seed}: {when}\n\n", paint.bold(verdict));
-        let _ = writeln!(
-            text,
-            "  {}  {}",
-            paint.bold(&broken.violation.invariant),
-            indented_violation(&broken.violation.what)
-        );
+        text += &violation_text(&broken.violation.invariant, &broken.violation.what, paint);
         let _ = writeln!(text, "  {}\n", paint.dim(&format!("detected at {}", time(broken.at))));
         let _ = writeln!(
             text,

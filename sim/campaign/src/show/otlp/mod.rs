@@ -11,7 +11,7 @@ mod simulated;
 mod spool;
 mod streams;
 
-use crate::base::text::{Console, indented_violation};
+use crate::base::text::{Console, violation_text};
 use crate::base::user_error::UserError;
 use crate::base::{secrets, watchdog};
 use crate::explain::faults::{FaultCourse, FaultTracker, FaultWording, InjectedFault};
@@ -73,8 +73,7 @@ pub(super) fn export(
     let verdict = if outcome.broken.is_some() { paint.bad("BROKEN") } else { paint.good("HELD") };
     let mut heading = format!("{verdict}  {name}, {}\n\n", case.origin());
     if let Some(violation) = outcome.broken.as_ref().map(|broken| &broken.violation) {
-        heading +=
-            &format!("  {}  {}\n", paint.bold(&violation.invariant), indented_violation(&violation.what));
+        heading += &violation_text(&violation.invariant, &violation.what, paint);
         if summary.rejected == 0 {
             heading += "  errors       none, because this violation names no request: `replay` explains it\n";
         }
