@@ -198,20 +198,41 @@ mod programs {
     use crate::cluster_file::in_directory;
     use crate::races;
 
+    fn with_game(scratch: &Scratch, arguments: &[&str], play: impl FnOnce(&ServedGame)) {
+        let (output, out) = std::io::pipe().expect("a pipe");
+        let mut command = crate::binary::seedfast(&[&["play"], arguments].concat());
+        let mut server = command.current_dir(scratch.path()).stdout(out).spawn().expect("it starts");
+        let game = ServedGame::printed_to(output);
+        play(&game);
+        game.call(&json!({ "level": 0, "command": "quit" }));
+        assert!(server.wait().expect("it ends").success());
+    }
+
     /// Checks that a bundle's only fault is listed after `earliest`, and that cancelling helps only up to its time.
     fn check_only_fault(scratch: &Scratch, bundle: &str, earliest: u64) {
-        let (output, out) = std::io::pipe().expect("a pipe");
-        let mut play = crate::binary::seedfast(&["play", bundle]);
-        let mut play = play.current_dir(scratch.path()).stdout(out).spawn().expect("it starts");
-        let game = ServedGame::printed_to(output);
-        let listed = view(&game)["scheduled"].take();
-        let [at] = each(&listed, "at")[..] else { panic!("the bundle has one fault, but lists {listed}") };
-        assert!(at > earliest, "{at}");
-        for (now, fails) in [(at - 1, false), (at + 1, true)] {
-            assert_eq!(cancel(&game, now)["picture"]["head"]["broken"].is_object(), fails, "{now}");
-        }
-        game.call(&json!({ "level": 0, "command": "quit" }));
-        assert!(play.wait().expect("it ends").success());
+        with_game(scratch, &[bundle], |game| {
+            let listed = view(game)["scheduled"].take();
+            let [at] = each(&listed, "at")[..] else {
+                panic!("the bundle has one fault, but lists {listed}")
+            };
+            assert!(at > earliest, "{at}");
+            for (now, fails) in [(at - 1, false), (at + 1, true)] {
+                assert_eq!(cancel(game, now)["picture"]["head"]["broken"].is_object(), fails, "{now}");
+            }
+        });
+    }
+
+    #[test]
+    fn a_cancelled_delay_is_repaired_again_after_a_heal_that_a_long_outage_has_postponed() {
+        let scratch = Scratch::new("play-postponed");
+        let programs = "server.s.command = 'exec sleep 99'\nclient.c.command = 'sleep 3'";
+        scratch.put("c.toml", format!("faults_for = '2s'\n{programs}\njudges.ok.never = 'BAD'"));
+        with_game(&scratch, &["c.toml", "27"], |game| {
+            cancel(game, 2_000 * MILLI);
+            let trace = in_directory(&scratch, &format!("replay {} --verbose", game.save())).out;
+            let (_, after) = trace.split_once("3.200s -       fault").expect("the heal is postponed");
+            assert!(after.contains("3.200000001s -       fault"), "{trace}");
+        });
     }
 
     #[test]
