@@ -115,7 +115,7 @@ fn a_refusal_changes_nothing() {
         new(scratch.path(), &[name]).exits(2).notes("cannot be the name of the crate");
     }
     new(&scratch.file("missing"), &["a"]).exits(2).notes("there is no directory");
-    new(scratch.path(), &["a", "--checkout", scratch.path()]).exits(2).notes("there is no checkout");
+    new(scratch.path(), &["a", "--checkout", scratch.path()]).exits(2).notes("is no checkout of Seedfast");
     new(scratch.path(), &["a", "--git", "seedfast.git"]).exits(2).notes("--git needs a URL");
     assert!(scratch.names().is_empty());
 
