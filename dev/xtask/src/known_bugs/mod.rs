@@ -96,13 +96,7 @@ impl BugBenchmark<'_> {
     fn measure_file(&mut self, file: &BenchmarkFile, binary: &Path) -> TaskResult {
         let breaks = file.broken_invariants();
         let symptom = BugSymptom { breaks: &breaks, logs: file.header("logs") };
-        let campaign = BugCampaign::new(binary, &file.path());
-        let control = file.header("control").map(|settings| {
-            let mut control = BugCampaign::new(binary, &file.path());
-            control.settings.extend(settings.split(' ').map(str::to_owned));
-            control
-        });
-        let ours = self.measure(&file.name, &campaign, control.as_ref(), &symptom)?;
+        let ours = self.measure(file, binary, &symptom)?;
         if let Some(binary) = self.args.other_binary.as_ref().filter(|_| file.has_default_draws()) {
             let campaign = BugCampaign::new(binary, &file.path());
             let other = self.search(&campaign, &symptom)?;
@@ -136,17 +130,19 @@ impl BugBenchmark<'_> {
     /// Searches for a bug, runs its control, and prints a row.
     fn measure(
         &mut self,
-        name: &str,
-        campaign: &BugCampaign,
-        control: Option<&BugCampaign>,
+        file: &BenchmarkFile,
+        binary: &Path,
         symptom: &BugSymptom<'_>,
     ) -> TaskResult<BugEffort> {
-        let effort = self.search(campaign, symptom)?;
+        let name = &file.name;
+        let mut campaign = BugCampaign::new(binary, &file.path());
+        let effort = self.search(&campaign, symptom)?;
         // The faults that have shown the bug are the best test of its control.
         let first = effort.finds.first().copied().unwrap_or(self.base);
         let mut checked = BugEffort::default();
-        if let Some(control) = control {
-            control.search(first, self.args.controls.as_secs_f64(), None, &mut checked)?;
+        if let Some(settings) = file.header("control") {
+            campaign.settings.extend(settings.split(' ').map(str::to_owned));
+            campaign.search(first, self.args.controls.as_secs_f64(), None, &mut checked)?;
         }
         let verdict = match checked.seeds {
             0 => String::new(),
