@@ -146,11 +146,13 @@ fn run(seed: u64, mut scene: FixtureScene<'_>, keys: &[StoredExchange]) -> Vec<S
     }
     world.inject(Fault::Heal, &mut scene, &mut NoTrace);
     world.run_until(world.now() + Duration::from_secs(5), &mut scene, &mut NoTrace);
+    let last = *scene.digests.last_key_value().expect("slots were applied").0;
+    // While keys have deadlines, the leader logs a stamp every second, and followers learn it with the next heartbeat.
+    world.run_until(world.now() + Duration::from_millis(200), &mut scene, &mut NoTrace);
     assert!(world.broken().is_none(), "seed {seed}: {:?}", world.broken());
-    let (last, _) = scene.digests.last_key_value().expect("slots were applied");
     for FixtureReplica(replica, _) in scene.replicas.values() {
         let replica = replica.borrow();
-        assert_eq!(replica.status().map(|status| status.applied), Some(last.next()), "seed {seed}");
+        assert!(replica.status().is_some_and(|status| status.applied > last), "seed {seed}");
         assert_eq!(replica.version(), NEWEST_VERSION, "seed {seed}");
         assert!(replica.machine().audit(), "seed {seed}");
         compare(replica.machine(), keys);
