@@ -79,7 +79,7 @@ pub struct NamedOperation {
     pub completed: Option<u64>,
 }
 
-/// A request whose response a judge has rejected. Unlike times, its key tells the operations of a pipeline apart.
+/// A request whose response a judge has rejected. Unlike times, its key distinguishes the operations of a pipeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RejectedRequest {
     /// The number of its client.
