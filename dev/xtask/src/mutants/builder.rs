@@ -42,13 +42,6 @@ pub(super) struct MutantBinary {
 }
 
 impl MutantBinary {
-    /// Returns a command that runs it.
-    pub(super) fn command(&self) -> Command {
-        let mut command = shell::command(&self.path);
-        self.enable(&mut command);
-        command
-    }
-
     /// Selects the mutant in the environment of a command.
     pub(super) fn enable(&self, command: &mut Command) {
         command.env_remove(SWITCH).envs(self.enabled.iter().map(|id| (SWITCH, id)));
