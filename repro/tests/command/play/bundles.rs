@@ -223,15 +223,13 @@ mod programs {
     }
 
     #[test]
-    fn a_cancelled_delay_is_repaired_again_after_a_heal_that_a_long_outage_has_postponed() {
-        let scratch = Scratch::new("play-postponed");
+    fn a_delay_that_returns_with_the_heal_is_listed_so() {
+        let scratch = Scratch::new("play-returning");
         let programs = "server.s.command = 'exec sleep 99'\nclient.c.command = 'sleep 3'";
         scratch.put("c.toml", format!("faults_for = '2s'\n{programs}\njudges.ok.never = 'BAD'"));
         with_game(&scratch, &["c.toml", "27"], |game| {
-            cancel(game, 2_000 * MILLI);
-            let trace = in_directory(&scratch, &format!("replay {} --verbose", game.save())).out;
-            let (_, after) = trace.split_once("3.200s -       fault").expect("the heal is postponed");
-            assert!(after.contains("3.200000001s -       fault"), "{trace}");
+            let listed = cancel(game, 2_000 * MILLI)["scheduled"].to_string();
+            assert!(listed.contains("late; ended after 2 s, but is back when the faults end"), "{listed}");
         });
     }
 

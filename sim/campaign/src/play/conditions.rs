@@ -41,6 +41,13 @@ impl Repairs {
         (!self.faults.is_empty()).then(|| injected.iter().find(ends_it).map_or(Nanos::MAX, |later| later.at))
     }
 
+    /// Whether the last heal has ended the repairs and not their fault. A scene of programs admits no entry after it.
+    pub(super) fn is_undone(&self, injected: &[InjectedFault]) -> bool {
+        let is_repair = |fault: &InjectedFault| self.faults.contains(&fault.what);
+        let last = injected.iter().rfind(|fault| fault.course == FaultCourse::Heal || is_repair(fault));
+        self.outlasts_heal && injected.iter().any(is_repair) && !last.is_some_and(is_repair)
+    }
+
     fn of_network(schedule: &Schedule) -> Self {
         let network = calm_network(&schedule.network);
         let repair = Fault::Degrade { from: None, to: None, network, lasts: schedule.end };

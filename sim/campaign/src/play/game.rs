@@ -107,11 +107,8 @@ impl Game {
         let mut moves = self.moves()[..kept].to_vec();
         let before = self.position(&moves);
         let rewound = (kept < self.moves().len()).then(|| self.run_of(&before)).transpose()?;
-        let mut position = before.after(action, now, rewound.as_ref().unwrap_or(&self.run), &self.level)?;
-        let mut run = self.run_of(&position)?;
-        if position.repair_after_heals(&run, &self.level) {
-            run = self.run_of(&position)?;
-        }
+        let position = before.after(action, now, rewound.as_ref().unwrap_or(&self.run), &self.level)?;
+        let run = self.run_of(&position)?;
         let made = MadeMove { at: now + 1, action, costs: action.is_fault(), position };
         if made.costs {
             self.check_rules(&moves, made.at, &run).map_err(UserError::new)?;

@@ -3,16 +3,18 @@
 //! A lasting fault is scheduled until the heal, and a repair shortens it. So a saved game has the same few kinds of
 //! faults as a drawn schedule.
 
-use super::conditions::{self, is_repair};
+use super::conditions::{self, Repairs, is_repair};
 use super::level::Level;
 use super::outages::OutageKind;
 use super::run::PlayedRun;
 use super::scheduled::{self, StruckEntry, is_cancellable, shorten};
 use crate::base::user_error::UserError;
-use crate::explain::faults::{self, FaultCourse, FaultWording};
+use crate::explain::faults::FaultWording;
 use crate::show::messages::Class;
 use seedfast_sim::deviation::Deviation;
-use seedfast_sim::{Cut, Fault, FaultDescription, FaultRecord, Loss, Nanos, Plan, Schedule, Target, Timed};
+use seedfast_sim::{
+    Cut, Fault, FaultCategory, FaultDescription, FaultRecord, Loss, Nanos, Plan, Schedule, Target, Timed,
+};
 use serde::{Deserialize, Serialize};
 
 /// The size of a step of a wall clock, in nanoseconds.
@@ -73,8 +75,6 @@ pub(super) struct GamePosition {
     pub(super) plan: Plan,
     /// For each fault of the schedule, whether the level has brought it and the player can cancel it.
     is_scheduled: Vec<bool>,
-    /// The repairs that have to follow every heal after their times.
-    repeated: Vec<Timed>,
     /// The faults that the player has aimed at single messages, by the identifiers of these.
     intercepted: Vec<(u64, Timed)>,
 }
@@ -84,7 +84,7 @@ impl GamePosition {
         let is_fault =
             |timed: &Timed| is_cancellable(&timed.fault) && !is_repair(&timed.fault, &plan.schedule);
         let is_scheduled = plan.schedule.faults.iter().map(is_fault).collect();
-        GamePosition { plan, is_scheduled, repeated: Vec::new(), intercepted: Vec::new() }
+        GamePosition { plan, is_scheduled, intercepted: Vec::new() }
     }
 
     /// Returns the level's faults that strike in `run`, which is the run of this position.
@@ -92,34 +92,6 @@ impl GamePosition {
         let mut struck = scheduled::struck(run, wording);
         struck.retain(|entry| entry.index.is_none_or(|index| self.is_scheduled[index]));
         struck
-    }
-
-    /// Repeats the repairs that a heal of `run` has ended, and returns whether there were any. The plan does not have the
-    /// time of a heal, because a scene may postpone it.
-    pub(super) fn repair_after_heals(&mut self, run: &PlayedRun, level: &Level) -> bool {
-        let wording = FaultWording::new(level.scenario, &run.plan.schedule);
-        let injected = faults::injected(&run.plan.schedule, &run.trace, &wording);
-        for heal in injected.iter().filter(|fault| fault.course == FaultCourse::Heal && fault.at < run.end())
-        {
-            for repair in self.repeated.clone().into_iter().filter(|repair| repair.at <= heal.at) {
-                self.insert_once(Timed { at: heal.at + 1, ..repair });
-            }
-        }
-        self.plan != run.plan
-    }
-
-    /// Inserts a fault behind all that strike before it, so that these keep their numbers in the trace.
-    fn insert(&mut self, timed: Timed) {
-        let faults = &mut self.plan.schedule.faults;
-        let index = faults.iter().rposition(|other| other.at <= timed.at).map_or(0, |index| index + 1);
-        faults.insert(index, timed);
-        self.is_scheduled.insert(index, false);
-    }
-
-    fn insert_once(&mut self, timed: Timed) {
-        if !self.plan.schedule.faults.contains(&timed) {
-            self.insert(timed);
-        }
     }
 
     fn remove(&mut self, index: usize) {
@@ -228,10 +200,23 @@ impl PositionEdit<'_> {
         if self.now == 0 {
             conditions::remove(&mut position.plan);
         }
-        for repairs in lasting.iter().map(|entry| &entry.repairs) {
-            for repair in repairs.faults.iter().map(|fault| Timed::new(self.at, fault.clone())) {
-                position.repeated.extend(repairs.outlasts_heal.then(|| repair.clone()));
-                position.insert_once(repair);
+        lasting.iter().for_each(|entry| self.repair(&entry.repairs));
+    }
+
+    fn repair(&mut self, repairs: &Repairs) {
+        let mut times = vec![self.at];
+        if repairs.outlasts_heal {
+            let later = self.position.plan.schedule.faults.iter().filter(|timed| timed.at > self.at);
+            let heals =
+                later.filter(|timed| FaultDescription::of(&timed.fault).category == FaultCategory::Heal);
+            times.extend(heals.map(|timed| timed.at));
+        }
+        for at in times {
+            for timed in repairs.faults.iter().map(|fault| Timed::new(at, fault.clone())) {
+                // One repair ends both the losses and the delays of a network.
+                if !self.position.plan.schedule.faults.contains(&timed) {
+                    self.insert(timed);
+                }
             }
         }
     }
@@ -243,7 +228,15 @@ impl PositionEdit<'_> {
     }
 
     fn add(&mut self, fault: Fault) {
-        self.position.insert(Timed::new(self.at, fault));
+        self.insert(Timed::new(self.at, fault));
+    }
+
+    /// Inserts a fault behind all that strike before it, so that these keep their numbers in the trace.
+    fn insert(&mut self, timed: Timed) {
+        let faults = &mut self.position.plan.schedule.faults;
+        let index = faults.iter().rposition(|other| other.at <= timed.at).map_or(0, |index| index + 1);
+        faults.insert(index, timed);
+        self.position.is_scheduled.insert(index, false);
     }
 
     fn begin(&mut self, kind: OutageKind, fault: Fault) -> EditResult {
@@ -289,7 +282,7 @@ impl PositionEdit<'_> {
         let delay = until.map(|until| until.saturating_sub(due).max(1));
         let timed = Timed { at: due, fault: Deviation::Message { from, to, skip, delay }.into() };
         self.position.intercepted.push((id, timed.clone()));
-        self.position.insert(timed);
+        self.insert(timed);
         Ok(())
     }
 

@@ -111,7 +111,9 @@ pub(super) fn struck(run: &PlayedRun, wording: &FaultWording<'_>) -> Vec<StruckE
     let of_condition = |(text, repairs): (String, Repairs)| {
         let repaired = repairs.end(0, &injected);
         let until = repaired.map(|until| until.min(run.end()));
-        StruckEntry { index: None, at: 0, until, began: 0, repairs, text: with_end(text, 0, repaired) }
+        let sequel = if repairs.is_undone(&injected) { ", but is back when the faults end" } else { "" };
+        let text = with_end(text, 0, repaired) + sequel;
+        StruckEntry { index: None, at: 0, until, began: 0, repairs, text }
     };
     let mut all: Vec<_> = conditions::of(&run.plan, wording).into_iter().map(of_condition).collect();
     all.extend(injected.iter().cloned().filter_map(of_injected));
