@@ -1,5 +1,6 @@
 //! The middle of a failure's report: the faults that struck, and the story of the run.
 
+use crate::base::secrets;
 use crate::base::text::{clipped, count, folded, violation_lines, with_short_sets, wrapped};
 use crate::explain::faults::{self, FailureClue, FaultCourse, FaultWording, InjectedFault};
 use crate::explain::{self, FailureStory, HEADING_LINES, at_most, seconds, section};
@@ -180,7 +181,8 @@ impl RunAccount<'_> {
             None => what.clone(),
         };
         let most = if self.explanation.is_some() { SHRUNK_VIOLATION_LINES } else { STATE_LINES };
-        folded(&format!("{:>10}  violation: {what}", seconds(seen.at)), most)
+        // Indented, a header at the beginning of a line would not be recognised.
+        folded(&format!("{:>10}  violation: {}", seconds(seen.at), secrets::mask(&what)), most)
     }
 
     /// Returns the section with the states at the violation `what`, unless the head of the report has them.
