@@ -4,21 +4,28 @@
 //! Replicas write the same bytes only if they take their snapshots at the same slots, and only then can a transfer go
 //! on at another peer when its source fails. A transfer that begins anew succeeds as well, so that no fault reveals
 //! replicas that disagree about the slots.
+//!
+//! Late messages alone can leave a replica behind a peer's trimmed log. It then fetches a snapshot, and neither it nor
+//! its source takes another one meanwhile.
 
 use super::{By, Oracle, ProtocolStep, Verdict, broken};
 use seedfast_core::paxos::{Config, Slot};
 use seedfast_sim::{Fault, Schedule};
 
-/// Number of snapshots in a row that a replica may leave out although it was writing no other one. An update of the
-/// journal's metadata may be in flight at the moment in which one is due.
+/// Number of snapshots in a row that a replica may take late although it was writing no other one. An update of the
+/// journal's metadata may be in flight when one is due, or a stale request may begin a transfer that no step shows.
 const TOLERATED: u32 = 1;
 
 #[derive(Clone, Debug, Default)]
 struct NodeSnapshots {
     /// The slots at which a snapshot was due since the last one was reported.
     due: Vec<Slot>,
-    /// Number of snapshots in a row that were left out.
-    missed: u32,
+    /// Number of snapshots in a row that were taken late.
+    late: u32,
+    /// The first slot that is not applied.
+    applied: Slot,
+    /// Whether a transfer may have delayed the next snapshot.
+    is_excused: bool,
 }
 
 /// The snapshots that each node owes.
@@ -49,18 +56,19 @@ impl Oracle for RegularSnapshots {
     fn see(&mut self, by: By, step: &ProtocolStep<'_>) -> Verdict {
         let node = &mut self.nodes[by.index()];
         match *step {
-            ProtocolStep::Apply { slot, .. }
-                if (self.first_slot + slot.next().0).is_multiple_of(self.every) =>
-            {
-                node.due.push(slot.next());
+            ProtocolStep::Apply { slot, .. } => {
+                node.applied = slot.next();
+                if (self.first_slot + node.applied.0).is_multiple_of(self.every) {
+                    node.due.push(node.applied);
+                }
             }
             ProtocolStep::Snapshot { slot, .. } => {
                 // Whatever was due at a higher slot was due while this one was being written.
-                let (taken, missed) = (node.due.contains(&slot), node.due.iter().filter(|due| **due < slot));
-                let missed = missed.count() as u32;
+                let (taken, is_late) = (node.due.contains(&slot), node.due.iter().any(|due| *due < slot));
                 node.due.clear();
-                node.missed = if taken { 0 } else { node.missed + missed };
-                if node.missed > TOLERATED {
+                let is_excused = std::mem::take(&mut node.is_excused);
+                node.late = if taken || is_excused { 0 } else { node.late + u32::from(is_late) };
+                if node.late > TOLERATED {
                     let (node, every) = (by.node, self.every);
                     return broken(
                         "I32",
@@ -71,7 +79,12 @@ impl Oracle for RegularSnapshots {
                     );
                 }
             }
-            ProtocolStep::Install { .. } => *node = NodeSnapshots::default(),
+            ProtocolStep::Install { slot, .. } => {
+                *node = NodeSnapshots { applied: slot, ..Default::default() }
+            }
+            ProtocolStep::Trim { below } if self.nodes.iter().any(|peer| peer.applied < below) => {
+                self.nodes.iter_mut().for_each(|node| node.is_excused = true);
+            }
             _ => {}
         }
         Ok(())
@@ -113,10 +126,14 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_with_other_snapshot_slots_is_caught() {
-        let mut story = applied(3);
-        story.push(at(1).snapshot(3, 1));
-        story.extend([at(1).apply(3, 7, 1, &[]), at(1).apply(4, 7, 1, &[]), at(1).snapshot(5, 1)]);
-        assert_breaks(&mut oracle(), "I32", &story);
+    fn snapshots_may_be_late_in_a_row_only_while_a_peer_is_behind_the_log() {
+        let story = |below| {
+            let mut story = applied(9);
+            story.splice(7..7, [at(0).apply(0, 7, 1, &[]), at(1).snapshot(7, 1), at(1).trim(below)]);
+            story.push(at(1).snapshot(9, 1));
+            story
+        };
+        assert_holds(&mut oracle(), &story(2));
+        assert_breaks(&mut oracle(), "I32", &story(1));
     }
 }
