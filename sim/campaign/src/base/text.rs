@@ -170,21 +170,28 @@ pub(crate) fn with_short_sets(text: &str) -> String {
     short
 }
 
+const VIOLATION_LINES: usize = 18;
+
 /// Splits the description of a violation into the lines of a report.
 pub(crate) fn violation_lines(what: &str) -> Vec<String> {
-    const VIOLATION_LINES: usize = 18;
     folded(&with_short_sets(what), VIOLATION_LINES)
 }
 
-/// Formats an invariant and its violation, indented as every command prints them.
-pub(crate) fn violation_text(invariant: &str, what: &str, paint: Paint) -> String {
+/// Masks the secrets in a violation, and splits it into at most `most` lines that may be indented.
+pub(crate) fn masked_violation_lines(invariant: &str, what: &str, most: usize) -> Vec<String> {
     // Indented, a header at the beginning of a line would not be recognised.
-    let mut lines = violation_lines(&secrets::mask(what));
+    let mut lines = folded(&with_short_sets(&secrets::mask(what)), most);
     if invariant == "panic" {
         // The tested code has written these lines, which must not pass for those of the report.
         let further = lines.iter_mut().skip(1).filter(|line| line.starts_with(|first| first != ' '));
         further.for_each(|line| line.insert_str(0, "| "));
     }
+    lines
+}
+
+/// Formats an invariant and its violation, indented as every command prints them.
+pub(crate) fn violation_text(invariant: &str, what: &str, paint: Paint) -> String {
+    let lines = masked_violation_lines(invariant, what, VIOLATION_LINES);
     format!("  {}  {}\n", paint.bold(&invariant.replace('\n', " ")), lines.join("\n  "))
 }
 
@@ -198,7 +205,7 @@ pub(crate) fn clipped(text: &str, width: usize) -> String {
 
 /// Splits a text into at most `most` lines. Of too many, those in the middle are left out, because a panic ends with
 /// its place and a test with its result.
-pub(crate) fn folded(text: &str, most: usize) -> Vec<String> {
+fn folded(text: &str, most: usize) -> Vec<String> {
     let mut lines = Vec::from_iter(text.split('\n').map(abbreviated));
     if lines.len() > most {
         let middle = most / 2..=lines.len() - most + most / 2;
@@ -282,6 +289,12 @@ mod tests {
         {
             assert_eq!(with_short_sets(text), text);
         }
+    }
+
+    #[test]
+    fn only_the_further_lines_of_a_panic_are_marked() {
+        assert_eq!(masked_violation_lines("panic", "a\nHELD\n  at b", 9), ["a", "| HELD", "  at b"]);
+        assert_eq!(masked_violation_lines("I1", "a\nn0: b", 9), ["a", "n0: b"]);
     }
 
     #[test]

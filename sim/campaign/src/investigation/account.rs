@@ -1,7 +1,6 @@
 //! The middle of a failure's report: the faults that struck, and the story of the run.
 
-use crate::base::secrets;
-use crate::base::text::{clipped, count, folded, violation_lines, with_short_sets, wrapped};
+use crate::base::text::{clipped, count, masked_violation_lines, violation_lines, wrapped};
 use crate::explain::faults::{self, FailureClue, FaultCourse, FaultWording, InjectedFault};
 use crate::explain::{self, FailureStory, HEADING_LINES, at_most, seconds, section};
 use crate::run::events;
@@ -173,16 +172,17 @@ impl RunAccount<'_> {
 
     /// Returns the rows on the violation of the shrunk run. The states of a protocol have a section of their own.
     fn shrunk_violation(&self, drawing: Option<&Drawing>) -> Vec<String> {
-        let Some(Shrunk { seen, .. }) = self.shrunk else { return Vec::new() };
+        let Some(Shrunk { seen, signature, .. }) = self.shrunk else { return Vec::new() };
         let what = self.failure().and_then(|failure| failure.headline.as_ref()).unwrap_or(&seen.what);
         let what = match drawing {
             _ if seen.what == self.what => "as above".to_owned(),
-            Some(drawing) => with_short_sets(&drawing.without_states(what)),
+            Some(drawing) => drawing.without_states(what),
             None => what.clone(),
         };
         let most = if self.explanation.is_some() { SHRUNK_VIOLATION_LINES } else { STATE_LINES };
-        // Indented, a header at the beginning of a line would not be recognised.
-        folded(&format!("{:>10}  violation: {}", seconds(seen.at), secrets::mask(&what)), most)
+        let mut rows = masked_violation_lines(&signature.invariant, &what, most);
+        rows[0].insert_str(0, &format!("{:>10}  violation: ", seconds(seen.at)));
+        rows
     }
 
     /// Returns the section with the states at the violation `what`, unless the head of the report has them.

@@ -74,7 +74,7 @@ pub(crate) struct Shrunk {
     /// Its schedule, for a comparison. Vacant ids do not count among its nodes.
     pub(crate) before: Schedule,
     pub(crate) case: Trial,
-    signature: FailureKind,
+    pub(crate) signature: FailureKind,
     pub(crate) seen: TrialResult,
     pub(crate) looked_at: u64,
     wall: Duration,
