@@ -7,24 +7,26 @@ use crate::commands::command;
 use crate::{violation_of, violations};
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{PeerEvent, TokioHandle, TokioNode, TokioProcess};
+use serde::{Serialize, de::DeserializeOwned};
 use std::cell::Cell;
 use std::error::Error;
+use std::fmt::Debug;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-type TestFuture = Pin<Box<dyn Future<Output = Result<(), Box<dyn Error>>>>>;
+pub(crate) type TestFuture = Pin<Box<dyn Future<Output = Result<(), Box<dyn Error>>>>>;
 
 /// Runs a test's function, and notes its end.
-pub(crate) struct AsyncCase {
-    body: fn(TokioHandle<AsyncCase>) -> TestFuture,
-    is_done: Cell<bool>,
+pub(crate) struct AsyncCase<M: Serialize + DeserializeOwned + Debug + Send + 'static = u64> {
+    pub(crate) body: fn(TokioHandle<Self>) -> TestFuture,
+    pub(crate) is_done: Cell<bool>,
 }
 
-impl TokioProcess for AsyncCase {
-    type Message = u64;
+impl<M: Serialize + DeserializeOwned + Debug + Send> TokioProcess for AsyncCase<M> {
+    type Message = M;
     type Request = ();
     type Response = ();
 

@@ -1,14 +1,13 @@
 //! The listeners and streams of a `TokioNode`.
 
+use crate::tokio_node::{AsyncCase, TestFuture};
 use crate::{violation_of, violations};
 use seedfast_protocol::net::{StreamMessage, StreamSegment, TcpListener, TcpStream};
 use seedfast_protocol::prelude::*;
 use seedfast_protocol::{PeerEvent, TokioHandle, TokioNode, TokioProcess, encode};
 use serde::{Deserialize, Serialize};
-use std::cell::Cell;
 use std::error::Error;
 use std::io::{self, ErrorKind};
-use std::pin::Pin;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -36,26 +35,8 @@ impl StreamMessage for MixedMessage {
     }
 }
 
-type CaseBody = fn(TokioHandle<StreamCase>) -> Pin<Box<dyn Future<Output = Result<(), Box<dyn Error>>>>>;
-
-/// Runs a test's function, and notes its end.
-struct StreamCase {
-    body: CaseBody,
-    is_done: Cell<bool>,
-}
-
-impl TokioProcess for StreamCase {
-    type Message = MixedMessage;
-    type Request = ();
-    type Response = ();
-
-    async fn run(&self, node: TokioHandle<Self>) -> Result<(), Box<dyn Error>> {
-        (self.body)(node).await?;
-        self.is_done.set(true);
-        Ok(())
-    }
-}
-
+type StreamCase = AsyncCase<MixedMessage>;
+type CaseBody = fn(TokioHandle<StreamCase>) -> TestFuture;
 type StreamCases = Protocol<NoClients<TokioNode<StreamCase>>>;
 
 /// Creates a client and a server. `has_streams` selects the nodes that get streams.

@@ -3,9 +3,9 @@
 use seedfast_core::client::{Response, Status, Verb};
 use seedfast_core::codec::Malformed;
 use seedfast_core::machine::{Buffered, StateMachine};
-use seedfast_core::{Duration, Geometry, PeerSet, SessionId, WallTime};
-use seedfast_kv::shipped::{self, SMALLEST};
-use seedfast_testkit::cluster::{GROUP, TestCluster};
+use seedfast_core::{Duration, SessionId, WallTime};
+use seedfast_kv::shipped::SMALLEST;
+use seedfast_testkit::cluster::TestCluster;
 use seedfast_testkit::pile::Pile;
 
 type Group<M> = TestCluster<Buffered<M>>;
@@ -40,11 +40,7 @@ impl<const REPORTS: bool> StateMachine for SignedPile<REPORTS> {
 }
 
 fn group<M: StateMachine + Default>() -> Group<M> {
-    let geometry = Geometry::disk(SMALLEST);
-    TestCluster::on(3, geometry, &shipped::layout(&geometry), |config| {
-        *config = shipped::config(SMALLEST, GROUP, PeerSet::first(3));
-        config.least_version = 3;
-    })
+    crate::space::cluster(SMALLEST)
 }
 
 /// Sends `count` copies of a command at once, and returns whether any was executed.

@@ -13,7 +13,7 @@ use seedfast_testkit::sum::Sum;
 const DBSIZE: [u8; 1] = [13];
 const FLUSHALL: [u8; 1] = [22];
 
-fn cluster<M: ChunkedMachine + Default>(size: u64) -> TestCluster<M> {
+pub(crate) fn cluster<M: ChunkedMachine + Default>(size: u64) -> TestCluster<M> {
     let geometry = Geometry::disk(size);
     TestCluster::on(3, geometry, &shipped::layout(&geometry), |config| {
         *config = shipped::config(size, GROUP, PeerSet::first(3));
