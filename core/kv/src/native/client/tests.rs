@@ -113,6 +113,15 @@ fn a_request_ends_at_its_timeout_and_stays_unknown_after_later_refusals() {
 }
 
 #[test]
+fn a_replica_that_does_not_respond_is_left() {
+    let mut client = client();
+    client.begin(Verb::Query, b"", NEVER);
+    let first = client.at;
+    client.unanswered(false, "connection refused");
+    assert_ne!(client.at, first);
+}
+
+#[test]
 fn leader_hints_are_followed_at_once_but_not_in_a_circle() {
     let mut client = client();
     client.begin(Verb::Query, b"", NEVER);
