@@ -113,12 +113,14 @@ fn a_request_ends_at_its_timeout_and_stays_unknown_after_later_refusals() {
 }
 
 #[test]
-fn a_replica_that_does_not_respond_is_left() {
+fn another_replica_is_tried_after_an_attempt_without_a_response() {
     let mut client = client();
     client.begin(Verb::Query, b"", NEVER);
-    let first = client.at;
-    client.unanswered(false, "connection refused");
-    assert_ne!(client.at, first);
+    for is_sent in [false, true] {
+        let before = client.at;
+        client.unanswered(is_sent, "it broke");
+        assert_ne!(client.at, before);
+    }
 }
 
 #[test]
