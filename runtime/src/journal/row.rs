@@ -81,7 +81,7 @@ rows! {
     NewerRecord: "a whole record of a later format version, anywhere in the log"
         => "refused", "this program cannot know what it means";
     OtherPredecessor: "a record with the expected number and position, but another predecessor"
-        => "the log ends, and it is erased", "an earlier incarnation wrote it after a record that was lost";
+        => "the log ends, and it is erased", "it came after a record that was lost, or began a rewrite that was interrupted";
     LowerIncarnation: "a record that follows, but of a lower incarnation than its predecessor"
         => "the log ends, and it is erased", "a write of an earlier incarnation cannot follow one of a later incarnation";
     Malformed: "a record that follows, and whose contents are invalid in every version of the format"

@@ -295,7 +295,7 @@ fn judge(rows: &Rows, outcome: &RecoveryOutcome, metadata: Option<&Metadata>, re
         && report.recovery.recovers
     {
         report.notes.push(
-            "records behind the end of the log were never durable, as a crash leaves them; a start erases them"
+            "a crash has left records behind the end of the log that were never part of it; a start erases them"
                 .to_owned(),
         );
     }
