@@ -36,7 +36,7 @@ fn noraft_breaks() {
 #[test]
 fn viewstamped_replication_breaks() {
     let program = env!("CARGO_BIN_EXE_viewstamped");
-    assert_breaks(program, 35, &["Out of bounds access"]);
+    assert_breaks(program, 35, &["out of bounds access"]);
     assert_breaks(program, 36, &["stalled"]);
     assert_breaks(program, 37, &["subtract with overflow"]);
 }
