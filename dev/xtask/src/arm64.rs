@@ -6,7 +6,7 @@ use crate::{TaskResult, cannot, cross, failed, shell};
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
-pub(crate) const TARGET: &str = "aarch64-unknown-linux-gnu";
+const TARGET: &str = "aarch64-unknown-linux-gnu";
 const C_COMPILER: &str = "/usr/bin/aarch64-linux-gnu-gcc";
 const EMULATOR: &str = "/usr/bin/qemu-aarch64";
 /// The directory of Debian's C library for the target.

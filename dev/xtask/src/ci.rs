@@ -64,10 +64,11 @@ const STEPS: &[CiStep] = &[
     ("release-campaign", Heavy(|| campaign(Flavour::USUAL, 5_000))),
     ("explore", Heavy(|| task("explore"))),
     ("guest", Heavy(guest::short)),
-    ("macos", Heavy(|| crate::cross::in_ci("macos", crate::macos::TARGET))),
-    ("arm64", Heavy(|| crate::cross::in_ci("arm64", crate::arm64::TARGET))),
     ("confined", Heavy(crate::confined::tests)),
     ("examples", Heavy(|| task("examples --test"))),
+    // Last, because they need other standard libraries, which a machine may be unable to get.
+    ("macos", Heavy(crate::macos::run)),
+    ("arm64", Heavy(|| task("arm64"))),
 ];
 
 /// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.

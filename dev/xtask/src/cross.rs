@@ -21,13 +21,6 @@ pub(crate) fn cargo(subcommand: &str, target: &str) -> TaskResult<Command> {
     Ok(cargo)
 }
 
-/// Runs the task `name` for CI, unless this machine cannot have the standard library for `target`.
-pub(crate) fn in_ci(name: &str, target: &str) -> TaskResult {
-    let Err(why) = cargo("check", target) else { return crate::task(name) };
-    crate::ci::leave_out(format!("{name}: {why}"));
-    Ok(())
-}
-
 fn has_standard_library(target: &str) -> TaskResult<bool> {
     let libraries =
         shell::text(shell::command("rustc").args(["--print", "target-libdir", "--target", target]))?;

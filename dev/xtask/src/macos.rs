@@ -3,7 +3,7 @@
 use crate::{TaskResult, cross, shell};
 use serde_json::Value;
 
-pub(crate) const TARGET: &str = "aarch64-apple-darwin";
+const TARGET: &str = "aarch64-apple-darwin";
 /// With their dependencies, these are all crates that users can build on macOS.
 const PACKAGES: [&str; 3] = ["seedfast", "seedfast-protocol", "seedfast-server"];
 
