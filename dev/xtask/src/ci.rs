@@ -33,7 +33,7 @@ const RELEASE_BUILDS: &str = "release-builds";
 /// The steps: cheap checks first.
 ///
 /// Without `--all` they use only the build of the tests, because a first run on two cores has 70 minutes, of which the
-/// release builds alone would take more than ten.
+/// release builds alone would take more than ten. Steps that install or build much else are heavy for the same reason.
 const STEPS: &[CiStep] = &[
     ("format", Always(format)),
     ("edges", Always(edges::run)),
@@ -50,9 +50,9 @@ const STEPS: &[CiStep] = &[
     ("campaign", Always(|| campaign(Flavour::DEBUG, 1_000))),
     ("executables", Always(crate::executables::in_ci)),
     ("correct", Always(crate::correct::in_ci)),
-    ("roots", Always(crate::roots::in_ci)),
-    ("compose", Always(crate::compose::in_ci)),
-    ("raft-tutorial", Always(|| task("raft-tutorial"))),
+    ("roots", Heavy(crate::roots::in_ci)),
+    ("compose", Heavy(crate::compose::in_ci)),
+    ("raft-tutorial", Heavy(|| task("raft-tutorial"))),
     (RELEASE_BUILDS, Heavy(build_release)),
     ("determinism", Scaled { light: || on_test_build("determinism"), full: || task("determinism") }),
     ("readme", Scaled { light: || readme::in_ci(Flavour::DEBUG), full: || readme::in_ci(Flavour::USUAL) }),
@@ -66,13 +66,14 @@ const STEPS: &[CiStep] = &[
     ("guest", Heavy(guest::short)),
     ("confined", Heavy(crate::confined::tests)),
     ("examples", Heavy(|| task("examples --test"))),
-    // Last, because they need other standard libraries, which a machine may be unable to get.
+    // Last, because they need Python 3.10 or other standard libraries, which a machine may be unable to get.
+    ("spec", Heavy(|| task("spec --quick"))),
     ("macos", Heavy(crate::macos::run)),
     ("arm64", Heavy(|| task("arm64"))),
 ];
 
-/// Tasks that only compute. They run beside the steps, in the time in which those wait or use one processor.
-const IN_IDLE_TIME: [&str; 2] = ["spec --quick --changed", "examples --changed"];
+/// The task that lints the changed examples. It only computes, so it runs while the steps wait or use one processor.
+const LINT_OF_EXAMPLES: &str = "examples --changed";
 
 /// The numbers of passed, failed and skipped tests.
 static TESTS: Mutex<[u64; 3]> = Mutex::new([0; 3]);
@@ -103,11 +104,7 @@ pub(crate) fn run(chosen: &[String], all: bool) -> TaskResult {
 
 fn steps(chosen: &[String], all: bool) -> TaskResult {
     let begin = Instant::now();
-    let idle: Vec<IdleTask> = IN_IDLE_TIME
-        .into_iter()
-        .filter(|_| chosen.is_empty())
-        .map(IdleTask::start)
-        .collect::<TaskResult<_>>()?;
+    let lint = chosen.is_empty().then(|| IdleTask::start(LINT_OF_EXAMPLES)).transpose()?;
     let mut builds =
         (all && chosen.is_empty()).then(|| IdleTask::start(&format!("ci {RELEASE_BUILDS}"))).transpose()?;
     for (number, (name, check)) in
@@ -129,7 +126,7 @@ fn steps(chosen: &[String], all: bool) -> TaskResult {
         }
         eprintln!("== {name}: {:.1} s", start.elapsed().as_secs_f64());
     }
-    idle.into_iter().try_for_each(IdleTask::finish)?;
+    lint.map_or(Ok(()), IdleTask::finish)?;
     eprintln!("== all: {:.1} s", begin.elapsed().as_secs_f64());
     Ok(())
 }

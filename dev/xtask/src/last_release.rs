@@ -8,7 +8,7 @@ pub(crate) const VERSION: &str = "0.1.7";
 pub(crate) const COMMIT: &str = "d97fc7d6";
 
 /// Whether a path is as in the release, apart from lock files and pages. In a clone that lacks the commit, none is.
-pub(crate) fn has_same(path: &str) -> bool {
+fn has_same(path: &str) -> bool {
     let compare = ["diff", "--quiet", COMMIT, "--", path, ":!*.lock", ":!*.md"];
     shell::text(shell::command("git").args(compare)).is_ok()
 }

@@ -1,8 +1,8 @@
 //! `cargo xtask roots`: runs the simulator with the glibc and the programs of several releases of Debian.
 //!
 //! The model of Linux depends on the machine's glibc. `cargo xtask roots` therefore repeats its tests, and the manual's
-//! cluster (`docs/simulating/executables.md`), inside root file systems of Debian 12, 13 and unstable. CI does that for
-//! unstable.
+//! cluster (`docs/simulating/executables.md`), inside root file systems of Debian 12, 13 and unstable. `.ci/run --all`
+//! does that for unstable.
 //!
 //! `--readme` runs the README's commands inside the root instead. Use it for a root whose glibc is older than the
 //! machine's.

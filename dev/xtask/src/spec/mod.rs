@@ -55,17 +55,10 @@ pub(crate) struct SpecArgs {
     /// Omit the slow checks
     #[arg(long)]
     quick: bool,
-    /// Omit all checks if the specification is as in the last release
-    #[arg(long)]
-    changed: bool,
 }
 
 /// Runs all lines of the list, as many at the same time as there are processors, and prints each when it is done.
 pub(crate) fn run(args: &SpecArgs) -> TaskResult {
-    if args.changed && crate::last_release::has_same("dev/spec") {
-        println!("left out: the specification, which is as in the last release");
-        return Ok(());
-    }
     let list = shell::read(&shell::root().join("dev/spec/check.list"))?;
     let checks = chosen(&list, args.quick)?;
     // One installation compiles while the other downloads.

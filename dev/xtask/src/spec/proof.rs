@@ -11,7 +11,7 @@ use std::process::Output;
 /// The only version of Python for which the pinned IVy has a wheel.
 const PYTHON_VERSION: &str = "3.10";
 
-/// The limit of one check, which takes a few seconds. It is CPU time, because CI runs the task at the lowest priority.
+/// The limit of one check, which takes a few seconds. It is CPU time, so that a busy machine does not fail a proof.
 const MAX_CPU_SECONDS: u32 = 120;
 
 /// Returns the path of `ivy_check`. It is installed beside the builds the first time.
