@@ -4,8 +4,8 @@ use crate::{TaskResult, cannot, shell};
 use serde_json::Value;
 use std::path::Path;
 
-pub(crate) const VERSION: &str = "0.1.7";
-pub(crate) const COMMIT: &str = "d97fc7d6";
+pub(crate) const VERSION: &str = "0.2.0";
+pub(crate) const COMMIT: &str = "de723a72";
 
 /// Whether a path is as in the release, apart from lock files and pages. In a clone that lacks the commit, none is.
 fn has_same(path: &str) -> bool {
