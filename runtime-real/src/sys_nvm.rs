@@ -161,7 +161,7 @@ impl Mapping {
     }
 
     /// Returns the offset of the first page that cannot be read. The kernel copies each page into a pipe, and reports
-    /// `EFAULT` where a load of this process would raise `SIGBUS`.
+    /// `EFAULT` where a load of this process would raise `SIGBUS`. For poison, Linux may send that signal too.
     pub(crate) fn first_poisoned_page(&self) -> io::Result<Option<u64>> {
         let (mut reader, writer) = io::pipe()?;
         let page = sys_os::page_size();

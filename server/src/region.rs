@@ -10,14 +10,13 @@ use crate::security::RdmaUse;
 use seedfast_core::runtime::{Device, Runtime};
 use seedfast_core::storage::{Durability, Range, Step};
 use seedfast_core::{Buffer, Incarnation, OperationId};
+use seedfast_node::persistence::DAX_MARKER;
 use seedfast_node::read_range;
 use seedfast_runtime_real::device::{self, REGION_BYTES, REGION_PREFIX};
 use seedfast_runtime_real::{RealDevice, RealRuntime};
 use std::future::poll_fn;
 use std::path::Path;
 
-/// The name of the file whose existence records that the replica has a region on persistent memory.
-pub(crate) const FILE: &str = "one-sided";
 /// The place of the label, which is beyond the ring.
 const LABEL: Range = Range { at: REGION_BYTES - 128, length: 128 };
 const LABEL_PREFIX: &str = "seedfast region of ";
@@ -27,7 +26,7 @@ const LABEL_PREFIX: &str = "seedfast region of ";
 /// # Errors
 /// The flag that is missing or does not fit.
 pub(crate) fn check(options: &cli::Serve, identity: &DirectoryIdentity) -> Result<(), ExitError> {
-    if options.data.join(FILE).exists() && !matches!(options.one_sided, Some(Some(_))) {
+    if options.data.join(DAX_MARKER).exists() && !matches!(options.one_sided, Some(Some(_))) {
         return Err(ExitError::usage(format!(
             "{} was served with a DAX device, which may hold votes: name it with --one-sided; if it is lost, replace \
              this replica",
@@ -49,7 +48,7 @@ pub(crate) fn check(options: &cli::Serve, identity: &DirectoryIdentity) -> Resul
     }
 }
 
-/// Opens the region: the DAX device at `path`, or ordinary memory.
+/// Opens the region: the DAX device at `path`, which has passed the checks of `persistence`, or ordinary memory.
 ///
 /// # Errors
 /// The device cannot be used, or is not the one of this replica.
@@ -68,7 +67,7 @@ pub(crate) async fn open(
         format!("{LABEL_PREFIX}replica {} of cluster {:032x}", identity.node.0, identity.cluster.0)
             .into_bytes();
     label.resize(LABEL.length as usize, 0);
-    let (found, record) = (read_range(&mut region, LABEL).await.unwrap_or_default(), data.join(FILE));
+    let (found, record) = (read_range(&mut region, LABEL).await.unwrap_or_default(), data.join(DAX_MARKER));
     if found != label {
         if let Some(owner) = found.strip_prefix(LABEL_PREFIX.as_bytes()) {
             let owner = String::from_utf8_lossy(owner);

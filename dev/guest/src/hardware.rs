@@ -16,6 +16,8 @@ use std::time::Instant;
 
 /// The address of the interface that carries RDMA.
 pub(crate) const HOST: &str = "10.9.0.1";
+/// The flag for the emulated persistent memory, for which Linux reports no persistence domain.
+pub(crate) const EMULATED: &str = "--accept-persistence-domain";
 const LIBRARIES: &str = "/usr/lib/x86_64-linux-gnu";
 /// The number of writes, one after another, for which completions are counted.
 const COUNTED: usize = 200;
@@ -200,7 +202,7 @@ fn one_sided(guest: &mut Guest) -> GuestResult<String> {
              echo 2097152 > $d/align && echo $n > $d/namespace && echo $d > ../drivers/dax_pmem/bind && cd /"
         ))?;
     }
-    let options = |replica| format!("--rdma require --one-sided /dev/dax{replica}.0");
+    let options = |replica| format!("--rdma require --one-sided /dev/dax{replica}.0 {EMULATED}");
     let durable = count_one_sided(guest, options, "rdma_durable_writes")?;
     let show = |[writes, wakeups, frames]: [f64; 3]| {
         format!("{writes:.2} writes, {wakeups:.2} wake-ups, {frames:.2} replies")
@@ -209,9 +211,11 @@ fn one_sided(guest: &mut Guest) -> GuestResult<String> {
         format!("for each batch and follower, in memory {}; on DAX {}", show(volatile), show(durable));
     require(volatile[1] > 0.9 && durable[1] == 0.0 && durable[0] <= 1.05, || found.clone())?;
     REPLICAS.into_iter().try_for_each(|replica| guest.kill(replica))?;
-    for (options, refusal) in
-        [("", "may hold votes"), ("--rdma require --one-sided /dev/dax2.0", "belongs to replica 2")]
-    {
+    for (options, refusal) in [
+        ("", "may hold votes"),
+        ("--rdma require --one-sided /dev/dax1.0", "has no persistence domain"),
+        (options(2).as_str(), "belongs to replica 2"),
+    ] {
         let (status, output) =
             guest.shell(&format!("timeout 60 kv serve --insecure --data /mnt/1/replica {options}"))?;
         require(status == 2 && output.contains(refusal), || {
@@ -246,9 +250,9 @@ fn on_persistent_memory(guest: &mut Guest) -> GuestResult<String> {
     for replica in REPLICAS {
         guest.run(&format!("rm -r /mnt/{replica}/replica; mkdir /pmem/{replica} && ln -s /pmem/{replica} /mnt/{replica}/replica"))?;
         guest.format(replica, HOST, "--nvm")?;
-        guest.serve(replica, "")?;
+        guest.serve(replica, EMULATED)?;
     }
-    let written = survive_a_kill(guest, |_| String::new())?;
+    let written = survive_a_kill(guest, |_| EMULATED.into())?;
     REPLICAS.into_iter().try_for_each(|replica| guest.kill(replica))?;
     // Stores and a fence are used only if the kernel granted `MAP_SYNC`.
     let means = guest.run("grep -m 1 -o 'stores, [a-z]* and a fence' /tmp/log-1 && rm -r /pmem/[123]")?;

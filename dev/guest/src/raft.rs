@@ -1,6 +1,6 @@
 //! Runs the example Raft over soft-RoCE and on persistent memory, with the commands that every user's protocol has.
 
-use crate::hardware::{HOST, boot};
+use crate::hardware::{EMULATED, HOST, boot};
 use crate::image::GuestImage;
 use crate::machine::Guest;
 use crate::{GuestResult, require};
@@ -59,7 +59,7 @@ fn cluster() -> String {
 /// Starts a node. [`Guest::kill`] counts processes from 1.
 fn serve(guest: &mut Guest, node: usize) -> GuestResult {
     let serve = format!("raft serve --data /pmem/{node} --insecure --rdma require --record /tmp/recordings");
-    guest.run(&format!("{serve} >>/tmp/log-{node} 2>&1 & pid{}=$!", node + 1)).map(drop)
+    guest.run(&format!("{serve} {EMULATED} >>/tmp/log-{node} 2>&1 & pid{}=$!", node + 1)).map(drop)
 }
 
 /// Repeats a request until it has a response. Each key gets only one value, so that is harmless.

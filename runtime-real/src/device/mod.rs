@@ -14,7 +14,7 @@ mod quicker;
 mod refusals;
 mod region;
 
-pub use region::{REGION_BYTES, REGION_PREFIX};
+pub use region::{REGION_BYTES, REGION_PREFIX, dax_entry, poisoned_dax};
 
 use crate::machine::Machine;
 use crate::platform;

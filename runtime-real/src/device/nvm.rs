@@ -1,7 +1,8 @@
 //! A device of persistent memory: executes the shared lowering on a mapped file.
 //!
 //! An access to a poisoned page through the mapping raises `SIGBUS`. The whole file is therefore read once when it is
-//! opened, and the pages that fail follow the rule of [`PoisonedPages`].
+//! opened, and the pages that fail follow the rule of [`PoisonedPages`]. Linux fails the read of a page in the
+//! `badblocks` of its device without touching it. Other poison sends no signal either, because the file is not mapped yet.
 
 use super::{WriteStrategy, empty_cache, explain, failure, open_alone};
 use crate::machine::Machine;

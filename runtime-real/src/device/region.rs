@@ -1,6 +1,9 @@
 //! Memory that peers write into by RDMA: ordinary memory, or persistent memory behind a DAX device.
 //!
 //! Files on persistent memory do not qualify, because the kernel does not let a card pin their pages.
+//!
+//! Writes to a DAX device are reported as durable. The caller therefore has to check first that its memory is persistent
+//! and has no known poison, as `seedfast_node::persistence` does.
 
 use super::{explain, open_alone, sysfs_entry};
 use crate::machine::Machine;
@@ -14,6 +17,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 /// The beginning of the name of a region. The path of a DAX device follows, or nothing for ordinary memory.
@@ -33,31 +37,52 @@ pub(super) struct RegionDevice {
     granted: Vec<u32>,
 }
 
-/// Opens a DAX device, and maps its beginning.
-fn open_dax(path: &str) -> Result<(File, Mapping), Error> {
-    let found = fs::metadata(path).map_err(|why| explain(path, &why))?;
-    let entry = format!("/sys/{}", sysfs_entry(&found));
-    let is_dax =
-        fs::read_link(format!("{entry}/subsystem")).is_ok_and(|subsystem| subsystem.ends_with("dax"));
+/// Returns the directory of a DAX device within the tree at `sysfs`. It does not follow that the memory is persistent.
+///
+/// # Errors
+/// The path is missing, or is no DAX device.
+pub fn dax_entry(sysfs: &Path, path: &Path) -> Result<PathBuf, Error> {
+    let name = path.to_string_lossy();
+    let found = fs::metadata(path).map_err(|why| explain(&name, &why))?;
+    let entry = sysfs.join(sysfs_entry(&found));
+    let is_dax = fs::read_link(entry.join("subsystem")).is_ok_and(|subsystem| subsystem.ends_with("dax"));
     if !(found.file_type().is_char_device() && is_dax) {
         let remedy = "create one with `ndctl create-namespace --mode devdax`";
-        return Err(Error::Invalid(format!("{path} is not a DAX device such as /dev/dax0.0: {remedy}")));
+        return Err(Error::Invalid(format!("{name} is not a DAX device such as /dev/dax0.0: {remedy}")));
     }
+    Ok(entry)
+}
+
+/// Creates the error for a DAX device with poison at the byte `at`. Such a device has no `write` that could clear the page.
+pub fn poisoned_dax(path: &str, at: u64) -> Error {
+    Error::Invalid(format!(
+        "{path} has a poisoned page at byte {at}: name another device, and if this replica has served with this one, \
+         replace the replica, because the page may have held votes"
+    ))
+}
+
+/// Opens a DAX device, and maps its beginning.
+fn open_dax(path: &str) -> Result<(File, Mapping), Error> {
+    let entry = dax_entry("/sys".as_ref(), path.as_ref())?;
     // Bytes beyond its end could be mapped, and the first access would end the process.
-    let size = fs::read_to_string(format!("{entry}/size")).ok().and_then(|size| size.trim().parse().ok());
+    let size = fs::read_to_string(entry.join("size")).ok().and_then(|size| size.trim().parse().ok());
     if size < Some(REGION_BYTES) {
         return Err(Error::Invalid(format!(
             "{path} has less than {REGION_BYTES} bytes: create a larger one"
         )));
     }
-    let (file, ..) = open_alone(path, false)?;
+    let (file, ..) = open_alone(path, false).map_err(|why| match why {
+        Error::Denied(_) => Error::Invalid(format!(
+            "{path} may not be opened by this user: give it the device with the udev rule of the manual, and under \
+             systemd add `DeviceAllow={path}`"
+        )),
+        why => why,
+    })?;
     let mapping = Mapping::new(&file, REGION_BYTES, path)?;
-    // A DAX device has no `read` that could fail instead, and no `write` that could clear the page.
+    // Poison that Linux has not listed yet has to show before the replica takes part. If that ends the process, Linux
+    // lists the page for the next start.
     if let Some(at) = mapping.first_poisoned_page().map_err(|why| explain(path, &why))? {
-        return Err(Error::Invalid(format!(
-            "{path} has a poisoned page at byte {at}: name another device, and if this replica has served with this \
-             one, replace the replica, because the page may have held votes"
-        )));
+        return Err(poisoned_dax(path, at));
     }
     Ok((file, mapping))
 }

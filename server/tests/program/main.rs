@@ -1,6 +1,7 @@
 //! The program `seedfast-kv`, as real processes on loopback.
 
 mod common;
+mod dax;
 mod election;
 mod ending;
 mod forgotten;
