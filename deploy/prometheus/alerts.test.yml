@@ -79,3 +79,15 @@ tests:
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 26h
         exp_samples: [{ labels: "{}", value: 2 }]
+
+  - name: a store that crashes every minute, and is ready in between
+    interval: 30s
+    input_series:
+      - { series: 'up{job="a",instance="0"}', values: 1 0 1 0 1 0 1 0 1 0 1 }
+      - { series: 'seedfast_ready{job="a",instance="0"}', values: 1 stale 1 stale 1 stale 1 stale 1 stale 1 }
+      - { series: 'seedfast_leads_group{job="a",instance="0"}', values: 1 stale 1 stale 1 stale 1 stale 1 stale 1 }
+      - { series: 'seedfast_incarnation{job="a",instance="0"}', values: 1 stale 2 stale 3 stale 4 stale 5 stale 6 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{alertname="SeedfastNodeRestarted"}', value: 1 }]

@@ -1,6 +1,7 @@
 # Alerts for seedfast-kv and for protocols (docs/operating/monitoring.md). Scrape each cluster in a job of its own.
 
 groups:
+  # Both servers export every metric of this group.
   - name: seedfast-nodes
     rules:
       - alert: SeedfastNodeDown
@@ -53,41 +54,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} drops messages that exceed the size limit, which is a bug of the sender"
-
-  - name: seedfast-protocol
-    rules:
       - alert: SeedfastMemberDisconnected
         expr: seedfast_member_connected == 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is not connected to the member {{ $labels.peer }}: run the command status"
-      - alert: SeedfastDeviceFull
-        expr: seedfast_device_full == 1
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "Records or checkpoints do not fit the device of {{ $labels.instance }}: run the command grow"
-      - alert: SeedfastCheckpointLarge
-        expr: seedfast_checkpoint_bytes > seedfast_checkpoint_bytes_limit / 2
-        labels: { severity: warning }
-        annotations:
-          summary: "The checkpoint of {{ $labels.instance }} takes over half of its room: run the command grow"
-      - alert: SeedfastWritesFail
-        expr: increase(seedfast_writes_failed_total[10m]) > 0
-        labels: { severity: critical }
-        annotations:
-          summary: "Writes of {{ $labels.instance }} fail: check the free space of its file system, and its disk"
-      - alert: SeedfastMessagesUndecodable
-        expr: increase(seedfast_messages_undecodable_total[10m]) > 0
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} cannot decode messages: check that its peers have compatible types"
       - alert: SeedfastQueueOverflows
         expr: increase(seedfast_peers_queue_overflows_total[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} sends faster than a peer receives, and drops messages"
+      - alert: SeedfastWritesFail
+        expr: increase(seedfast_writes_failed_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Writes of {{ $labels.instance }} fail: check the free space of its file system, and its disk"
       - alert: SeedfastTurnTooLong
         # Set the bound to half of your election timeout.
         expr: seedfast_longest_turn_seconds > 0.15
@@ -105,6 +87,25 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} no longer records its turns: its log has the cause"
+
+  - name: seedfast-protocol
+    rules:
+      - alert: SeedfastDeviceFull
+        expr: seedfast_device_full == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Records or checkpoints do not fit the device of {{ $labels.instance }}: run the command grow"
+      - alert: SeedfastCheckpointLarge
+        expr: seedfast_checkpoint_bytes > seedfast_checkpoint_bytes_limit / 2
+        labels: { severity: warning }
+        annotations:
+          summary: "The checkpoint of {{ $labels.instance }} takes over half of its room: run the command grow"
+      - alert: SeedfastMessagesUndecodable
+        expr: increase(seedfast_messages_undecodable_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot decode messages: check that its peers have compatible types"
 
   - name: seedfast-kv
     rules:

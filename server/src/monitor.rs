@@ -8,11 +8,9 @@ mod document;
 mod metrics;
 mod refusals;
 
-use crate::backend::log_backend;
 use crate::identity::{DirectoryIdentity, origin_name};
 use crate::readiness;
 use crate::roster::Roster;
-use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
 use crate::size;
 use changes::LoggedState;
@@ -20,27 +18,21 @@ use refusals::LoggedRefusals;
 use seedfast_core::id::MAX_NODES;
 use seedfast_core::paxos::{Members, NEWEST_VERSION, ReplicaStatus};
 use seedfast_core::runtime::Runtime;
-use seedfast_core::runtime::drive::Stop;
-use seedfast_core::transport::MeshView;
 use seedfast_core::{Duration, PeerSet};
 use seedfast_kv::Store;
 use seedfast_kv::server::RespService;
-use seedfast_node::diagnostics::{NodeDiagnostics, UnreachablePeer};
-use seedfast_node::directory::log_write_strategy;
-use seedfast_node::file_writer::FileWriter;
-use seedfast_node::lineage::IdentityGuard;
+use seedfast_node::diagnostics::UnreachablePeer;
+use seedfast_node::host::NodeHost;
 use seedfast_node::listeners::transport_counters;
-use seedfast_runtime_real::device::WriteStrategy;
-use seedfast_runtime_real::{Abilities, IoBackend, RealRuntime, open_more_files};
+use seedfast_runtime_real::{Abilities, IoBackend, open_more_files};
 use std::fmt::{Display, Write};
-use std::path::PathBuf;
 use std::rc::Rc;
 use tracing::{error, info, warn};
 
 /// The limit of open files below which a warning is logged.
 const FEW_FILES: u64 = 4096;
 /// The interval at which the status is checked for changes.
-const GLANCE: Duration = Duration::from_millis(250);
+pub(crate) const GLANCE: Duration = Duration::from_millis(250);
 /// The number of checks after the start, ten seconds in total, after which a warning is logged if there was no leader.
 const LEADERLESS: u32 = 40;
 
@@ -48,12 +40,8 @@ type SectionWriter = fn(&Monitor, &mut String);
 
 /// Everything whose status is reported.
 pub(crate) struct Monitor {
-    pub(crate) runtime: RealRuntime,
+    pub(crate) host: Rc<NodeHost>,
     pub(crate) replicas: Vec<SharedReplica>,
-    pub(crate) mesh: MeshView<SecureRuntime>,
-    pub(crate) guard: Rc<IdentityGuard<SecureRuntime>>,
-    pub(crate) diagnostics: NodeDiagnostics,
-    pub(crate) means: WriteStrategy,
     pub(crate) identity: DirectoryIdentity,
     pub(crate) roster: Roster,
     /// The flags of `serve` that every replica needs.
@@ -84,13 +72,16 @@ impl Monitor {
         service.set_precondition(move || monitor.check_member());
         let monitor = self.clone();
         service.set_ready(move || {
-            monitor.replicas.iter().try_for_each(|replica| replica.check_lag(monitor.runtime.now()))
+            monitor.replicas.iter().try_for_each(|replica| replica.check_lag(monitor.host.runtime().now()))
         });
         let monitor = self.clone();
         service.set_spare_check(move || {
-            monitor.diagnostics.check_restart()?;
-            let silent = monitor.diagnostics.silent_peers();
-            monitor.replicas.iter().try_for_each(|replica| replica.check_peers(silent, monitor.runtime.now()))
+            monitor.host.diagnostics.check_restart()?;
+            let silent = monitor.host.diagnostics.silent_peers();
+            monitor
+                .replicas
+                .iter()
+                .try_for_each(|replica| replica.check_peers(silent, monitor.host.runtime().now()))
         });
         let monitor = self.clone();
         let summary = "Returns the status of this replica as one JSON document.";
@@ -99,22 +90,34 @@ impl Monitor {
 
     fn is_removed(&self) -> bool {
         let is_retired = |members: Members| members.retired.contains(self.identity.node);
-        self.mesh.is_removed()
+        self.host.mesh.is_removed()
             || self.replicas.iter().all(|replica| replica.members().is_some_and(is_retired))
     }
 
     /// Checks that this replica votes and has its state in every group.
     fn check_member(&self) -> Result<(), String> {
-        self.guard.obstacle().map_or(Ok(()), Err)?;
-        if self.mesh.is_removed() {
+        self.host.guard.obstacle().map_or(Ok(()), Err)?;
+        if self.host.mesh.is_removed() {
             return Err(readiness::REMOVED.into());
         }
-        self.replicas.iter().try_for_each(|replica| replica.check_member(self.runtime.now()))
+        self.replicas.iter().try_for_each(|replica| replica.check_member(self.host.runtime().now()))
     }
 
     /// Whether this replica waits for the other founders.
     fn is_forming(&self) -> bool {
-        !self.guard.is_admitted() && !self.guard.is_excluded()
+        !self.host.guard.is_admitted() && !self.host.guard.is_excluded()
+    }
+
+    /// Returns the members of any group, or the founders until the cluster has formed.
+    pub(crate) fn members(&self) -> PeerSet {
+        if self.is_forming() {
+            return self.identity.members.voters();
+        }
+        self.replicas
+            .iter()
+            .filter_map(SharedReplica::members)
+            .flat_map(|members| members.all().iter())
+            .collect()
     }
 
     /// Whether all groups have read their journals.
@@ -138,15 +141,15 @@ impl Monitor {
     }
 
     fn status(&self, text: &mut String) {
-        let Monitor { mesh, means, identity, .. } = self;
-        if let Some(why) = self.guard.obstacle() {
+        let NodeHost { mesh, means, .. } = &*self.host;
+        if let Some(why) = self.host.guard.obstacle() {
             let warnings = [why].into_iter().chain(self.warnings());
             return text.extend(warnings.map(|warning| format!("warning: {warning}\n")));
         }
         if !self.has_begun() {
             return text.push_str("journal: being read\n");
         }
-        let _ = writeln!(text, "journal: {}, {means}", size::print(identity.journal_bytes()));
+        let _ = writeln!(text, "journal: {}, {means}", size::print(self.identity.journal_bytes()));
         let _ = writeln!(text, "peers connected: {}", mesh.connected_peers().len());
         text.extend(self.warnings().iter().map(|warning| format!("warning: {warning}\n")));
         self.each_group(text, ' ', |shared, status, text| self.group_status(shared, status, text));
@@ -154,8 +157,8 @@ impl Monitor {
 
     /// Returns what is wrong with the ports, the certificates and the connections that all groups share.
     fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.diagnostics.warnings();
-        for UnreachablePeer { node, explanation, .. } in self.diagnostics.unreachable_peers() {
+        let mut warnings = self.host.diagnostics.warnings();
+        for UnreachablePeer { node, explanation, .. } in self.host.diagnostics.unreachable_peers() {
             warnings.push(format!("cannot connect to replica {}: {explanation}", node.0));
         }
         warnings
@@ -189,7 +192,7 @@ impl Monitor {
     fn persistence(&self, text: &mut String) {
         line(text, "loading", u8::from(!self.has_begun()));
         line(text, "aof_enabled", 1);
-        line(text, "journal_writes", self.means);
+        line(text, "journal_writes", self.host.means);
         line(text, "journal_bytes", self.identity.journal_bytes());
         self.each_group(text, '_', |_, status, text| {
             line(text, "snapshot_slot", status.snapshot.0);
@@ -217,12 +220,12 @@ impl Monitor {
     }
 
     fn peers(&self, text: &mut String) {
-        let counts = self.mesh.counts();
-        line(text, "peers_connected", self.mesh.connected_peers().len());
+        let counts = self.host.mesh.counts();
+        line(text, "peers_connected", self.host.mesh.connected_peers().len());
         for (name, _, value) in transport_counters(&counts) {
             line(text, name, value);
         }
-        let rdma = self.runtime.rdma_counts();
+        let rdma = self.host.runtime().rdma_counts();
         line(text, "rdma_connections", rdma.connections);
         line(text, "rdma_sends", rdma.sends);
         line(text, "rdma_send_completions", rdma.send_completions);
@@ -254,18 +257,19 @@ impl Monitor {
     }
 
     fn ring(&self, text: &mut String) {
-        let counts = self.runtime.counts();
-        line(text, "runtime", self.runtime.backend());
+        let counts = self.host.runtime().counts();
+        line(text, "runtime", self.host.runtime().backend());
         line(text, "ring_enters", counts.enters);
         line(text, "ring_requests", counts.submissions);
         line(text, "ring_requests_registered", counts.registered);
         line(text, "ring_completions", counts.completions);
-        line(text, "ring_has", self.runtime.abilities());
+        line(text, "ring_has", self.host.runtime().abilities());
     }
 
-    /// Logs changes of status while it is polled, and stops the replica if a peer has recorded another journal for it.
-    pub(crate) async fn report(self: Rc<Self>, service: RespService, stop: Stop) {
-        let Monitor { runtime, replicas, mesh, identity, .. } = &*self;
+    /// Logs changes of status while it is polled.
+    pub(crate) async fn report(self: Rc<Self>, service: RespService) {
+        let Monitor { host, replicas, identity, .. } = &*self;
+        let NodeHost { secure: runtime, mesh, .. } = &**host;
         let (mut connected, mut refused, mut oversized) = (PeerSet::EMPTY, LoggedRefusals::default(), 0);
         let mut announced = Vec::new();
         let mut logged = vec![LoggedState::default(); replicas.len()];
@@ -288,11 +292,13 @@ impl Monitor {
             let peers = mesh.connected_peers();
             if is_led {
                 checks_left = 0;
-            } else if (self.has_begun() || self.is_forming()) && !self.guard.is_excluded() && checks_left > 0
+            } else if (self.has_begun() || self.is_forming())
+                && !self.host.guard.is_excluded()
+                && checks_left > 0
             {
                 checks_left -= 1;
                 if checks_left == 0 {
-                    leaderless(peers, self.guard.obstacle());
+                    leaderless(peers, self.host.guard.obstacle());
                 }
             }
             for node in PeerSet(peers.0 ^ connected.0).iter() {
@@ -310,11 +316,6 @@ impl Monitor {
                 replicas.iter().for_each(SharedReplica::publish_addresses);
             }
             self.log_refusal(&mut refused);
-            let members = replicas.iter().filter_map(SharedReplica::members);
-            self.diagnostics.update(match self.is_forming() {
-                true => identity.members.voters(),
-                false => members.flat_map(|members| members.all().iter()).collect(),
-            });
             let counts = mesh.counts();
             if counts.oversized > oversized
                 && let Some((length, limit)) = counts.last_oversized
@@ -325,16 +326,14 @@ impl Monitor {
                     "a frame of {length} bytes exceeds the limit of {limit} bytes and was not sent: report this as a bug"
                 );
             }
-            if self.is_disowned() {
-                return stop.ask();
-            }
         }
     }
 
-    /// Records an upgrade in the identity file of `data`, so that older builds refuse the directory. Those of version 1
+    /// Records an upgrade in the identity file, so that older builds refuse the directory. Those of version 1
     /// would take its snapshot for a damaged one.
-    pub(crate) async fn record_upgrade(self: Rc<Self>, data: PathBuf, files: FileWriter) {
-        let Monitor { runtime, replicas, identity, .. } = &*self;
+    pub(crate) async fn record_upgrade(self: Rc<Self>) {
+        let Monitor { host, replicas, identity, .. } = &*self;
+        let NodeHost { secure: runtime, files, data, .. } = &**host;
         let mut recorded = identity.version;
         // A leader with an older build upgrades only to its own version, so there may be several steps.
         while recorded < NEWEST_VERSION {
@@ -360,7 +359,8 @@ impl Monitor {
     /// Logs how the replica is served and which features this machine lacks. Raises the limit of open files as far as
     /// the system allows.
     pub(crate) fn introduce(&self, clients: &str, peers: &str) {
-        let Monitor { runtime, means, identity, .. } = self;
+        let identity = &self.identity;
+        let runtime = self.host.runtime();
         let origin = origin_name(identity.origin);
         info!(
             cluster = format_args!("{:032x}", identity.cluster.0),
@@ -370,11 +370,9 @@ impl Monitor {
             peers,
             "the replica starts"
         );
-        log_write_strategy(identity.journal_bytes(), *means);
         if self.replicas.iter().any(capacity::lacks_sizes) {
             warn!("{}", capacity::LACKS_SIZES);
         }
-        log_backend(runtime);
         if runtime.backend() == IoBackend::IoUring {
             log_abilities(runtime.abilities());
         }

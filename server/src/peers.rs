@@ -10,23 +10,23 @@ use seedfast_core::journal::layout::COPY_MAX;
 use seedfast_core::journal::{Identity, Refusal, survey};
 use seedfast_core::runtime::Device;
 use seedfast_core::storage::Range;
-use seedfast_core::transport::{Identification, JournalId, Refused};
+use seedfast_core::transport::{JournalId, Refused};
 use seedfast_node::read_range;
 use seedfast_runtime_real::RealDevice;
 use std::path::Path;
 
-/// Returns the identity of this replica's journal, which it sends to its peers, and the path where it records theirs.
+/// Returns the identity of this replica's journal, which it sends to its peers.
 /// `lost` is the advice for a journal that is lost.
 ///
 /// # Errors
-/// The journal has no valid metadata or belongs to another replica, or the file of recorded serials cannot be created.
-pub(crate) async fn identification(
+/// The journal has no valid metadata or belongs to another replica.
+pub(crate) async fn own_journal(
     data: &Path,
     expected: &DirectoryIdentity,
     own: &mut RealDevice,
     lost: &str,
-) -> Result<Identification, ExitError> {
-    let journal = read(own, expected).await.map_err(|why| {
+) -> Result<JournalId, ExitError> {
+    read(own, expected).await.map_err(|why| {
         let path = identity::journal(data);
         let at = path.display();
         match why {
@@ -38,8 +38,7 @@ pub(crate) async fn identification(
             }
             why => ExitError::usage(format!("{at}: {why}")),
         }
-    })?;
-    directory::identification(data, journal)
+    })
 }
 
 /// Reads the serial and the origin from the metadata of a journal.

@@ -1,21 +1,20 @@
 //! Records the replica of one group (`docs/operating/recording.md`), and decides when it can restart for a new recording.
 
 use crate::exit_error::ExitError;
-use crate::security::SecureRuntime;
 use crate::shared_replica::SharedReplica;
 use seedfast_core::machine::ChunkedMachine;
 use seedfast_core::paxos::Config;
 use seedfast_core::process::Room;
 use seedfast_core::recording::encode_header;
 use seedfast_core::runtime::drive::{DriveEnd, Tap};
-use seedfast_core::transport::MeshView;
-use seedfast_core::{GroupId, Input, NodeId, Now, Outbox, Output, Process, Start};
+use seedfast_core::{GroupId, Input, Now, Outbox, Output, Process, Start};
 use seedfast_kv::{Limits, recorded};
 use seedfast_node::file_writer::FileWriter;
+use seedfast_node::host::NodeHost;
 use seedfast_node::record::WatchedRecorder;
 pub(crate) use seedfast_node::record::{RecordOptions, again};
-use seedfast_runtime_real::RealRuntime;
 use std::future::{Future, poll_fn};
+use std::rc::Rc;
 use std::task::Poll;
 
 /// The replica of one group, whose run is recorded if the options ask for that. The recording contains only this
@@ -54,22 +53,22 @@ impl RecordedReplica {
 
     /// Returns a future that completes once the replica should restart because its recording is full. It never
     /// completes if the options do not ask for restarts.
-    pub(crate) fn renewal(
-        &self,
-        runtime: &RealRuntime,
-        files: &FileWriter,
-        node: NodeId,
-        mesh: MeshView<SecureRuntime>,
-    ) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn renewal(&self, host: &Rc<NodeHost>) -> impl Future<Output = ()> + use<> {
         let (options, shared) = (self.options.clone(), self.shared.clone());
         let is_needed = self.recorder.as_ref().map(WatchedRecorder::needs_renewal);
-        options.renewal(node, runtime.clone(), files.clone(), move || {
+        let host = host.clone();
+        options.renewal(host.node, host.runtime().clone(), host.files.clone(), move || {
             is_needed.as_ref().is_some_and(|is_needed| is_needed())
                 && shared.status().is_some_and(|status| status.leads.is_none())
                 && shared.members().is_some_and(|members| {
-                    members.voters.and(mesh.connected_peers().with(node)) == members.voters
+                    members.voters.and(host.mesh.connected_peers().with(host.node)) == members.voters
                 })
         })
+    }
+
+    /// Returns a function that says whether turns are still being recorded, if a recording was begun.
+    pub(crate) fn is_active(&self) -> Option<Box<dyn Fn() -> bool>> {
+        Some(Box::new(self.recorder.as_ref()?.is_active()))
     }
 
     /// Finishes the recording at the end of the run.

@@ -1,48 +1,74 @@
-//! `serve`: runs one replica with its data directory and its clients.
+//! `serve`: what one replica with its groups supplies to [the host](host).
 //!
-//! Everything runs on one thread: the loop that drives the replica, a task for each connection, one that watches the
-//! leader, one that logs changes, and one that waits for a request to terminate.
+//! Beside the host's tasks, its thread has one that watches the leader, one that logs changes, and those of the operator's
+//! commands.
 
 use crate::admin::Admin;
-use crate::admission::{self, JournalPositions, until_exclusion};
+use crate::admission::{self, JournalPositions};
 use crate::advice::RepairAdvice;
 use crate::cli;
 use crate::cluster::{Cluster, ClusterMember, HostPort};
 use crate::directory;
 use crate::election;
-use crate::ending::ReplicaShutdown;
 use crate::exit_error::ExitError;
 use crate::format::{config, limits};
-use crate::identity::{DirectoryIdentity, journal};
-use crate::introduction::Introducer;
+use crate::identity::DirectoryIdentity;
 use crate::machine::ServedMachine;
 use crate::monitor::Monitor;
 use crate::peers;
 use crate::record::{self, RecordedReplica};
 use crate::region;
 use crate::roster::{self, Roster};
-use crate::security::{ObservationSink, RdmaUse, authenticate_native};
+use crate::security::{ObservationSink, RdmaUse, SecureRuntime};
+use crate::service::ReplicaService;
 use crate::shared_replica::SharedReplica;
-use seedfast_core::PeerSet;
 use seedfast_core::groups::Groups;
+use seedfast_core::machine::BoxedMachine;
+use seedfast_core::paxos::__private::refuse_input;
 use seedfast_core::paxos::{Config, Replica};
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::clients::{self, Clients};
-use seedfast_core::runtime::drive::{DriveEnd, Ports, start};
+use seedfast_core::runtime::drive::DriveEnd;
+use seedfast_core::{Duration, GroupId, PeerSet, Start};
 use seedfast_kv::native::Connections;
 use seedfast_kv::server::{self, RespService, Settings};
 use seedfast_kv::slot_map::GroupSlots;
-use seedfast_kv::{serve_resp, serve_with_host};
-use seedfast_node::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
+use seedfast_node::assembly::{AfterRun, ProcessOwner};
+use seedfast_node::file_writer::FileWriter;
+use seedfast_node::host::{
+    self, BoundAddresses, ClientPort, NodeHost, NodeLayout, OpenTransport, ServerParts, ServerProgram,
+    StoredNode,
+};
 use seedfast_node::lineage::IdentityGuard;
 use seedfast_node::listeners::resident_limits;
-use seedfast_node::persistence;
 use seedfast_node::screen::{process_label, screen_replicas};
+use seedfast_runtime_real::{RealDevice, RealRuntime};
 use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::rc::Rc;
 use tracing::{error_span, info};
+
+/// A replica whose flags and data directory have been checked.
+struct ReplicaProgram {
+    options: cli::Serve,
+    factory: Rc<ReplicaFactory>,
+    identity: DirectoryIdentity,
+    /// The replicas on the command line, and this one among them.
+    given: Vec<ClusterMember>,
+    me: ClusterMember,
+    /// The next step if the journal is missing.
+    lost: String,
+}
+
+/// Creates the replicas of the groups.
+struct ReplicaFactory {
+    identity: DirectoryIdentity,
+    machine: ServedMachine,
+    founders: PeerSet,
+    election_timeout: Duration,
+    clock_drift: u32,
+}
 
 /// Runs a replica until it is asked to terminate.
 ///
@@ -62,11 +88,21 @@ pub(crate) fn run(options: cli::Serve, machine: ServedMachine) -> Result<(), Exi
     let _span = error_span!("replica", node = identity.node.0).entered();
     let cluster = options.cluster.clone().unwrap_or_else(|| identity.members.clone());
     let who = cli::MemberArgs { id: options.id.unwrap_or(identity.node), cluster };
-    check(&who, &options.data, &identity, &lost_journal(&options, &who.cluster, &identity))?;
+    let lost = lost_journal(&options, &who.cluster, &identity);
+    check(&who, &options.data, &identity, &lost)?;
     region::check(&options, &identity)?;
-    let flags = options.server.clone();
-    let main = move |assembly| node(assembly, options, who.cluster, identity, machine);
-    match assembly::run(flags, ProcessOwner::Server, main)? {
+    let given = given(&options, &who.cluster);
+    let me = given.iter().find(|member| member.node == who.id).expect("the list was checked").clone();
+    let voters = who.cluster.voters();
+    let factory = Rc::new(ReplicaFactory {
+        identity: identity.clone(),
+        machine,
+        founders: if identity.joined { voters.without(who.id) } else { voters },
+        election_timeout: options.election_timeout.unwrap_or(election::DEFAULT_TIMEOUT),
+        clock_drift: options.clock_drift.unwrap_or(0),
+    });
+    let program = ReplicaProgram { options, factory, identity, given, me, lost };
+    match host::run(program.layout()?, ProcessOwner::Server, program)? {
         AfterRun::Nothing => info!("the replica stopped on request"),
         AfterRun::Restart => record::again()?,
     }
@@ -143,176 +179,180 @@ fn same_members(cluster: &Cluster, identity: &DirectoryIdentity) -> bool {
     cluster.voters() == identity.members.voters()
 }
 
-/// Runs a complete replica until it terminates.
-async fn node(
-    mut assembly: ServerAssembly,
-    options: cli::Serve,
-    cluster: Cluster,
-    identity: DirectoryIdentity,
-    machine: ServedMachine,
-) -> Result<(), ExitError> {
-    let (id, data) = (&identity.node, &options.data);
-    let given = given(&options, &cluster);
-    let me = given.iter().find(|member| member.node == *id).expect("the list was checked");
-    let observations = options.observations.as_ref().map(|path| {
-        let file = fs::File::options().append(true).open(path);
-        file.map(file_sink)
-            .map_err(|why| ExitError::of_io(&why, format!("{} cannot be opened: {why}", path.display())))
-    });
-    assembly.secure.observations = observations.transpose()?;
-    let (secure, runtime, stop) =
-        (assembly.secure.clone(), assembly.secure.real.clone(), assembly.stop.clone());
-    let files = assembly.files.clone();
-    let synced = data.clone();
-    files.run(move || directory::sync(&synced)).await?;
-    // Acquire everything that another process may hold (device, addresses) before the replica starts.
-    let mut device = directory::open_journal(&runtime, identity.media, data).await?;
-    let (risks, checked, media) = (options.server.persistence, data.clone(), identity.media);
-    let dax = options.one_sided.clone().flatten();
-    files.run(move || risks.check(persistence::SYSFS.as_ref(), &checked, media, dax.as_deref())).await?;
-    let lost = lost_journal(&options, &cluster, &identity);
-    let identification = peers::identification(data, &identity, &mut device, &lost).await?;
-    let own_journal = identification.journal;
-    let (guarded, store) = admission::begin_start(&files, &identity, data, own_journal, &mut device).await?;
-    let region = match &options.one_sided {
-        Some(path) => Some(region::open(&runtime, path.as_deref(), data, &identity).await?),
-        None => None,
-    };
-    let here = options.server.listen.as_ref().unwrap_or(&me.clients);
-    let listener = assembly.listen("clients", here).await?;
-    let mut native = Vec::new();
-    for address in native_addresses(&options, identity.groups)? {
-        native.push(assembly.listen("native clients", &address).await?);
+impl ReplicaFactory {
+    fn config(&self, group: GroupId) -> Config {
+        Config {
+            election_min: self.election_timeout,
+            election_max: self.election_timeout.times(2),
+            clock_drift: self.clock_drift,
+            least_version: self.identity.least_version(),
+            ..config(self.identity.size, group, self.founders)
+        }
     }
-    let mut endpoint = assembly.open_ports(identity.cluster, me, &given, identification).await?;
-    let guard = IdentityGuard::attach(&secure, &endpoint, guarded, store);
-    screen_replicas(
-        &endpoint,
-        identity.cluster,
-        own_journal,
-        guard.clone(),
-        process_label(&me.peers.to_string(), data),
-    );
-    endpoint.pin(given.iter().map(|member| member.node).collect());
-    let has_moved = options.peer.iter().any(|peer| peer.node == *id);
-    endpoint.announce(&roster::announcement(me, has_moved, options.server.listen.as_ref()));
-    let roster = Roster::new(&given, endpoint.watch());
 
-    let clients = Clients::with_limits(resident_limits(clients::Limits::SHIPPED));
-    let clock = runtime.clone();
-    let service = RespService::new(settings(&roster, &identity), move || clock.now());
-    if machine.name.is_some() {
-        service.refuse_store_commands();
+    fn unstarted(&self, group: GroupId) -> Result<Replica<BoxedMachine>, ExitError> {
+        let machine = self.machine.for_cluster(&self.identity).initial(self.identity.size);
+        Replica::new(self.config(group), machine).map_err(|why| ExitError::usage(why.to_string()))
     }
-    let founders = if identity.joined { cluster.voters().without(*id) } else { cluster.voters() };
-    let means = device.means();
-    let devices: Vec<_> = [device].into_iter().chain(region).collect();
-    let start = start(&secure, identity.cluster, *id, &endpoint, &devices);
-    let election_min = options.election_timeout.unwrap_or(election::DEFAULT_TIMEOUT);
-    let config_of = |group| Config {
-        election_min,
-        election_max: election_min.times(2),
-        clock_drift: options.clock_drift.unwrap_or(0),
-        least_version: identity.least_version(),
-        ..config(identity.size, group, founders)
-    };
-    let unstarted =
-        |group| Replica::new(config_of(group), machine.for_cluster(&identity).initial(identity.size));
-    let (mut replicas, mut processes) = (Vec::new(), Vec::new());
-    for GroupSlots { id: group, .. } in identity.slot_map().iter() {
-        let (config, limits) = (config_of(group), limits(identity.size));
-        let mut replica = unstarted(group).map_err(|why| ExitError::usage(why.to_string()))?;
-        replica.set_restored(identity.is_restored());
-        let shared = SharedReplica::new(group, replica, service.clone(), roster.clone());
-        let record = options.server.record.of_group(group, identity.groups);
-        let recorded =
-            RecordedReplica::begin(record, &files, &config, limits, &start, shared.clone(), runtime.now());
-        processes.push(recorded.await?);
-        replicas.push(shared);
-    }
-    let admin = Admin::new(&runtime, &files, &clients, &replicas, &roster, *id, &options);
-    let monitor = Rc::new(Monitor {
-        runtime: runtime.clone(),
-        replicas,
-        mesh: endpoint.watch(),
-        guard: guard.clone(),
-        diagnostics: assembly.diagnostics(me, &endpoint, &options.data),
-        means,
-        identity: identity.clone(),
-        roster: roster.clone(),
-        flags: shared_flags(&options),
-        access: options.server.security.for_tools(),
-    });
-    monitor.register(&service);
-    admin.register(&service, &guard);
-    admin.supervise_repairs(options.repair);
-    runtime.spawn(admin.clone().keep_priorities());
-    runtime.spawn(monitor.clone().record_upgrade(data.clone(), files.clone()));
-    monitor
-        .introduce(&here.to_string(), &options.server.listen_peers.as_ref().unwrap_or(&me.peers).to_string());
+}
 
-    let (resp, all, connections) = (service.clone(), clients.clone(), Connections::default());
-    let resp_guard = guard.clone();
-    assembly.accept("a client", listener, move |stream, authenticator| {
-        let check = authenticator.map(|authenticator| move |password: &[u8]| authenticator.check(password));
-        until_exclusion(resp_guard.clone(), serve_resp(resp.clone(), stream, all.connect(), check))
-    });
-    for (listener, group) in native.into_iter().zip(identity.slot_map().iter()) {
-        let shared = (secure.clone(), clients.clone(), group, connections.clone(), guard.clone());
-        assembly.accept("a native client", listener, move |mut stream, authenticator| {
-            let (secure, clients, group, connections, guard) = shared.clone();
-            until_exclusion(guard.clone(), async move {
-                if authenticate_native(authenticator.as_ref(), &mut stream).await.is_some() {
-                    let introducer = Introducer::new(guard);
-                    serve_with_host(
-                        secure.real,
-                        stream,
-                        clients.connect(),
-                        group,
-                        connections,
-                        Some(&introducer),
-                    )
-                    .await;
-                }
-            })
+impl ReplicaProgram {
+    fn layout(&self) -> Result<NodeLayout, ExitError> {
+        let ReplicaProgram { options, identity, .. } = self;
+        let mut client_ports = vec![ClientPort { whom: "clients", address: self.client_address().clone() }];
+        for address in native_addresses(options, identity.groups)? {
+            client_ports.push(ClientPort { whom: "native clients", address });
+        }
+        Ok(NodeLayout {
+            flags: options.server.clone(),
+            data: options.data.clone(),
+            media: identity.media,
+            journals: identity.journals().map(|(_, range)| range).collect(),
+            dax: options.one_sided.clone().flatten(),
+            cluster: identity.cluster,
+            me: self.me.clone(),
+            nodes: self.given.clone(),
+            client_ports,
+            observations: options.observations.as_deref().map(file_sink).transpose()?,
+            numbers_incarnations: false,
+            refuse_input: Some(refuse_input),
+        })
+    }
+
+    fn client_address(&self) -> &HostPort {
+        self.options.server.listen.as_ref().unwrap_or(&self.me.clients)
+    }
+
+    /// Creates the replica of each group, and begins its recording.
+    async fn create_groups(
+        &self,
+        host: &NodeHost,
+        resp: &RespService,
+        roster: &Roster,
+        start: &Start,
+    ) -> Result<(Vec<SharedReplica>, Vec<RecordedReplica>), ExitError> {
+        let ReplicaProgram { options, factory, identity, .. } = self;
+        let (mut replicas, mut processes) = (Vec::new(), Vec::new());
+        for GroupSlots { id: group, .. } in identity.slot_map().iter() {
+            let mut replica = factory.unstarted(group)?;
+            replica.set_restored(identity.is_restored());
+            let shared = SharedReplica::new(group, replica, resp.clone(), roster.clone());
+            let record = options.server.record.of_group(group, identity.groups);
+            let config = factory.config(group);
+            let now = host.secure.now();
+            let recorded = RecordedReplica::begin(
+                record,
+                &host.files,
+                &config,
+                limits(identity.size),
+                start,
+                shared.clone(),
+                now,
+            );
+            processes.push(recorded.await?);
+            replicas.push(shared);
+        }
+        Ok((replicas, processes))
+    }
+}
+
+impl ServerProgram for ReplicaProgram {
+    type Peers = Roster;
+    type Service = ReplicaService;
+    type Process = Groups<RecordedReplica>;
+    type Tap = JournalPositions;
+
+    async fn load(
+        &self,
+        runtime: &RealRuntime,
+        files: &FileWriter,
+        devices: &mut Vec<RealDevice>,
+    ) -> Result<StoredNode, ExitError> {
+        let identity = self.identity.clone();
+        let data = self.options.data.clone();
+        let journal = peers::own_journal(&data, &identity, &mut devices[0], &self.lost).await?;
+        if let Some(path) = &self.options.one_sided {
+            devices.push(region::open(runtime, path.as_deref(), &data, &identity).await?);
+        }
+        files.run(move || admission::load(&identity, &data, journal)).await
+    }
+
+    fn attach(&self, transport: OpenTransport<'_>) -> (Rc<IdentityGuard<SecureRuntime>>, Roster) {
+        let ReplicaProgram { options, identity, given, me, .. } = self;
+        let OpenTransport { runtime, mesh, journal, record, store, .. } = transport;
+        let guard =
+            IdentityGuard::attach(runtime, mesh, admission::guarded(identity, journal, record), store);
+        let label = process_label(&me.peers.to_string(), &options.data);
+        screen_replicas(mesh, identity.cluster, journal, guard.clone(), label);
+        mesh.pin(given.iter().map(|member| member.node).collect());
+        let has_moved = options.peer.iter().any(|peer| peer.node == me.node);
+        mesh.announce(&roster::announcement(me, has_moved, options.server.listen.as_ref()));
+        (guard, Roster::new(given, mesh.watch()))
+    }
+
+    async fn assemble(
+        &self,
+        host: &Rc<NodeHost>,
+        roster: Roster,
+        start: &Start,
+    ) -> Result<ServerParts<Self>, ExitError> {
+        let ReplicaProgram { options, identity, .. } = self;
+        let runtime = host.runtime();
+        let clients = Clients::with_limits(resident_limits(clients::Limits::SHIPPED));
+        let clock = runtime.clone();
+        let resp = RespService::new(settings(&roster, identity), move || clock.now());
+        if self.factory.machine.name.is_some() {
+            resp.refuse_store_commands();
+        }
+        let (replicas, processes) = self.create_groups(host, &resp, &roster, start).await?;
+        let admin = Admin::new(runtime, &host.files, &clients, &replicas, &roster, host.node, options);
+        let monitor = Rc::new(Monitor {
+            host: host.clone(),
+            replicas: replicas.clone(),
+            identity: identity.clone(),
+            roster,
+            flags: shared_flags(options),
+            access: options.server.security.for_tools(),
         });
+        monitor.register(&resp);
+        admin.register(&resp, &host.guard);
+        let factory = self.factory.clone();
+        let service = ReplicaService {
+            monitor,
+            admin,
+            clients: clients.clone(),
+            resp,
+            native: Connections::default(),
+            recordings: processes.iter().filter_map(RecordedReplica::is_active).collect(),
+            unstarted: Box::new(move |group| {
+                factory.unstarted(group).expect("its configuration was checked")
+            }),
+        };
+        Ok(ServerParts {
+            service: Rc::new(service),
+            renewal: Box::pin(record::first_of(
+                processes.iter().map(|process| process.renewal(host)).collect(),
+            )),
+            process: Groups::new(identity.slot_map().first, processes),
+            tap: JournalPositions { guard: host.guard.clone(), replicas },
+            clients,
+        })
     }
-    assembly.monitor(Rc::new(service.clone()));
-    runtime.spawn(server::watch(runtime.alarm(), clients.clone(), service.clone(), server::watch::PERIOD));
-    runtime.spawn(monitor.clone().report(service.clone(), stop.clone()));
 
-    let renewal = record::first_of(
-        processes.iter().map(|process| process.renewal(&runtime, &files, *id, endpoint.watch())).collect(),
-    );
-    assembly.supervise(Rc::new(ReplicaShutdown { admin, service, connections }), renewal);
-    let mut ports = Ports { endpoint, devices, clients, stop };
-    let mut groups = Groups::new(identity.slot_map().first, processes);
-    let mut positions = JournalPositions { guard: &guard, replicas: &monitor.replicas };
-    let withdraw = || {
-        for replica in &monitor.replicas {
-            replica.withdraw(unstarted(replica.group()).expect("its configuration was checked"));
-        }
-    };
-    let ended =
-        admission::drive_while_admitted(&secure, &mut groups, start, &mut ports, &mut positions, withdraw)
-            .await;
-    groups.into_inner().into_iter().for_each(|process| process.end(&ended));
-    guard.finish();
-    files.flush(&runtime).await;
-    let path = journal(data);
-    if monitor.is_disowned() {
-        return Err(monitor.disowned(data));
+    fn announce(&mut self, service: &Rc<ReplicaService>, _: BoundAddresses) {
+        let ReplicaService { monitor, admin, clients, resp, .. } = &**service;
+        let runtime = monitor.host.runtime();
+        let peers = self.options.server.listen_peers.as_ref().unwrap_or(&self.me.peers);
+        monitor.introduce(&self.client_address().to_string(), &peers.to_string());
+        admin.supervise_repairs(self.options.repair);
+        runtime.spawn(admin.clone().keep_priorities());
+        runtime.spawn(monitor.clone().record_upgrade());
+        runtime.spawn(monitor.clone().report(resp.clone()));
+        runtime.spawn(server::watch(runtime.alarm(), clients.clone(), resp.clone(), server::watch::PERIOD));
     }
-    // A disk may succeed at the next start, while poison of NVM stays.
-    let has_disk_failed = identity.media == directory::StorageKind::Disk
-        && monitor.replicas.iter().any(SharedReplica::has_device_failed);
-    match ended {
-        DriveEnd::Stopped => Ok(()),
-        DriveEnd::Halted(why) if monitor.has_begun() || has_disk_failed => {
-            Err(ExitError::halted(format!("{}: {why}", path.display())))
-        }
-        // The replica did not start: the error concerns its data directory, of which nothing was changed.
-        DriveEnd::Halted(why) => Err(ExitError::usage(format!("{}: {why}", path.display()))),
+
+    fn finish(self, groups: Self::Process, _: JournalPositions, ended: &DriveEnd) {
+        groups.into_inner().into_iter().for_each(|process| process.end(ended));
     }
 }
 
@@ -336,7 +376,10 @@ fn settings(roster: &Roster, identity: &DirectoryIdentity) -> Settings {
 }
 
 /// Returns a sink that appends observations to a file, for a simulator that runs this program.
-fn file_sink(file: fs::File) -> ObservationSink {
+fn file_sink(path: &Path) -> Result<ObservationSink, ExitError> {
+    let file = fs::File::options().append(true).open(path);
+    let file =
+        file.map_err(|why| ExitError::of_io(&why, format!("{} cannot be opened: {why}", path.display())))?;
     // The replica must behave the same whether or not its observations arrive.
-    Rc::new(move |kind, bytes| drop((&file).write_all(&[&[kind.0], bytes].concat())))
+    Ok(Rc::new(move |kind, bytes| drop((&file).write_all(&[&[kind.0], bytes].concat()))))
 }

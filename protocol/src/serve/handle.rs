@@ -214,7 +214,7 @@ fn run_until_stopped(
         let requested = async move { for_stop.until(|state| state.is_stop_requested.then_some(())).await };
         let on_start = move |addresses, health: Rc<ServerHealth>| {
             for_start.update(|state| state.addresses = Some(addresses));
-            health.runtime.spawn(respond_to_queries(for_start, health.clone()));
+            health.host.runtime().spawn(respond_to_queries(for_start, health.clone()));
         };
         let owner = ProcessOwner::Application(Box::pin(requested));
         let next = node::run(definition.clone(), options.clone(), owner, Box::new(on_start))?;
@@ -237,6 +237,6 @@ async fn respond_to_queries(shared: SharedHandleState, health: Rc<ServerHealth>)
             |state: &mut HandleState| Some(std::mem::take(&mut state.queries)).filter(|all| !all.is_empty());
         shared.until(take).await.into_iter().for_each(|query| query(&health));
         // Threads that query in a loop would otherwise leave no time for turns.
-        health.runtime.sleep(health.runtime.now().monotonic + QUERY_PAUSE.into()).await;
+        health.host.runtime().sleep(health.host.runtime().now().monotonic + QUERY_PAUSE.into()).await;
     }
 }

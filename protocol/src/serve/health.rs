@@ -1,19 +1,20 @@
-//! The readiness, the metrics and the status of a running node. They are computed on request, between two bursts.
+//! What a running node serves to clients and to its host. Readiness, metrics and status are computed between two bursts.
 
-use super::panics;
 use super::process::{HostedProcess, SharedProcess};
 use super::shapes::PeerDifferences;
+use super::{monitor, panics};
 use crate::definition::InspectableProcess;
 use crate::recording::RecordingTap;
+use crate::stack::ClientFrontEnd;
 use crate::stack::readiness::{HostedCondition, READING_LOG};
-use seedfast_boundary::{NodeId, PeerSet, one_line};
-use seedfast_node::assembly::ServedClients;
-use seedfast_node::diagnostics::{DiagnosticGauge, NodeDiagnostics};
-use seedfast_node::security::SecureRuntime;
-use seedfast_runtime::runtime::Runtime;
-use seedfast_runtime::transport::MeshView;
-use seedfast_runtime::{Connections, MonitoringRoutes, queue_overflows, transport_counters};
-use seedfast_runtime_real::RealRuntime;
+use seedfast_boundary::{Duration, NodeId, PeerSet, one_line};
+use seedfast_node::exit_error::ExitError;
+use seedfast_node::host::{NodeHost, NodeService};
+use seedfast_node::listeners::Visit;
+use seedfast_node::security::{ClientAuthenticator, ClientRights, SecureStream, authenticate_native};
+use seedfast_runtime::runtime::{Runtime, Stream};
+use seedfast_runtime::transport::Refused;
+use seedfast_runtime::{MonitoringRoutes, supersedes};
 use seedfast_typed::{MetricSet, remove_invalid_metrics};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
@@ -71,64 +72,60 @@ fn with_integers<S: Serializer>(metrics: &BTreeMap<String, f64>, serializer: S) 
     serializer.collect_map(metrics.iter().map(|(name, value)| (name, number(*value))))
 }
 
+/// What the protocol, the flags and the directory of a node state about its service.
+pub(super) struct ServiceFacts {
+    /// What each client receives first.
+    pub(super) greeting: Vec<u8>,
+    pub(super) serves_clients: bool,
+    pub(super) is_administrative: fn(&[u8]) -> bool,
+    pub(super) has_admin_password: bool,
+    pub(super) is_restored: bool,
+    /// The advice for a node that has lost its data.
+    pub(super) if_lost: &'static str,
+}
+
 /// Everything whose state is reported.
 pub(super) struct ServerHealth {
-    node: NodeId,
-    pub(super) runtime: RealRuntime,
+    pub(super) host: Rc<NodeHost>,
     pub(super) hosted: Rc<RefCell<HostedProcess>>,
-    pub(super) mesh: MeshView<SecureRuntime>,
     pub(super) differences: PeerDifferences,
-    diagnostics: NodeDiagnostics,
-    connections: Connections,
+    pub(super) front_end: ClientFrontEnd,
+    pub(super) facts: ServiceFacts,
     /// It returns `None` without `--record`.
     is_recording: Box<dyn Fn() -> Option<bool>>,
     is_stopping: Cell<bool>,
-    has_admin_password: bool,
     /// The first mistake of each of the protocol's methods for monitoring.
     mistakes: RefCell<BTreeMap<&'static str, String>>,
 }
 
 impl ServerHealth {
     pub(super) fn new(
-        node: NodeId,
+        host: &Rc<NodeHost>,
         process: &SharedProcess,
-        (mesh, differences): (MeshView<SecureRuntime>, PeerDifferences),
-        diagnostics: NodeDiagnostics,
-        connections: &Connections,
+        differences: PeerDifferences,
+        front_end: ClientFrontEnd,
         tap: &RecordingTap,
-        has_admin_password: bool,
+        facts: ServiceFacts,
     ) -> Rc<Self> {
         Rc::new(ServerHealth {
-            node,
-            runtime: process.clock.clone(),
+            host: host.clone(),
             hosted: process.hosted.clone(),
-            mesh,
             differences,
-            diagnostics,
-            connections: connections.clone(),
+            front_end,
+            facts,
             is_recording: Box::new(tap.is_active()),
             is_stopping: Cell::new(false),
-            has_admin_password,
             mistakes: RefCell::default(),
         })
     }
 
-    /// Returns the present members, and the version of that decision.
-    fn members(&self) -> (PeerSet, u64) {
-        let roster = &self.hosted.borrow().roster;
-        (roster.members(), roster.version())
-    }
-
-    fn connected_peers(&self) -> PeerSet {
-        self.mesh.connected_peers().and(self.mesh.reached_peers())
+    /// Returns the version of the decision on the members.
+    fn members_version(&self) -> u64 {
+        self.hosted.borrow().roster.version()
     }
 
     pub(super) fn disconnected_members(&self) -> PeerSet {
-        self.members().0.without(self.node).and_not(self.connected_peers())
-    }
-
-    pub(super) fn update_diagnostics(&self) {
-        self.diagnostics.update(self.members().0);
+        self.members().without(self.host.node).and_not(self.host.connected_peers())
     }
 
     /// Calls a method of the protocol that only reads. Its panic does not end the node: one scrape would end them all.
@@ -154,68 +151,52 @@ impl ServerHealth {
 
     fn condition(&self) -> HostedCondition {
         let hosted = self.hosted.borrow();
-        let obstacle = match hosted.figures.device.check(self.runtime.now().monotonic) {
+        let obstacle = match self.host.figures.borrow().device.check(self.host.runtime().now().monotonic) {
             _ if self.is_stopping.get() => Some("this node is stopping"),
             Err(why) => Some(why),
             Ok(()) => hosted.is_storing_types.get().then_some(READING_LOG),
         };
-        HostedCondition { node: self.node, obstacle, progress: hosted.progress, members: self.members().0 }
+        HostedCondition { node: self.host.node, obstacle, progress: hosted.progress, members: self.members() }
     }
 
     fn check_admitted(&self) -> Result<(), String> {
-        self.hosted.borrow().guard.obstacle().map_or(Ok(()), Err)
+        self.host.guard.obstacle().map_or(Ok(()), Err)
     }
 
     fn readiness(&self) -> Result<(), String> {
         self.check_admitted()?;
-        let now = self.runtime.now().monotonic;
+        let now = self.host.runtime().now().monotonic;
         self.condition()
             .check(|| self.ask("check_readiness", |process| process.check_readiness(now))?.map_err(shortened))
     }
 
+    /// Returns all metrics.
     pub(super) fn metrics(&self) -> MetricSet {
+        let mut metrics = self.protocol_metrics();
+        for metric in self.host.metrics(self) {
+            let sample = match metric.is_counter() {
+                true => metrics.counter(&metric.name, metric.help, metric.value as u64),
+                false => metrics.gauge(&metric.name, metric.help, metric.value),
+            };
+            metric.labels.iter().for_each(|(name, value)| _ = sample.label(name, value));
+        }
+        metrics
+    }
+
+    /// Returns the metrics that the host does not report.
+    fn protocol_metrics(&self) -> MetricSet {
         let mut metrics = MetricSet::default();
         // After a panic, the samples before it remain.
         let _ = self.ask("report_metrics", |process| process.report_metrics(&mut metrics));
         if let Some(mistake) = remove_invalid_metrics(&mut metrics) {
             self.note_mistake("report_metrics", &mistake);
         }
-        self.hosted.borrow().figures.report(self.runtime.now().monotonic, &mut metrics);
-        for (name, help, value) in transport_counters(&self.mesh.counts()) {
-            metrics.counter(&format!("seedfast_{name}_total"), help, value);
-        }
-        let (overflows, _) = queue_overflows(&self.mesh);
-        metrics.counter("seedfast_peers_queue_overflows_total", "Frames dropped at a full queue.", overflows);
-        let ((members, version), peers) = (self.members(), self.connected_peers());
-        let is_recording = (self.is_recording)();
-        metrics.gauge("seedfast_ready", "Whether clients should be sent here.", self.readiness().is_ok());
-        metrics.gauge("seedfast_connected_clients", "Clients connected now.", self.connections.connected());
+        self.hosted.borrow().figures.report(&self.host.figures.borrow().device, &mut metrics);
         metrics.gauge(
-            "seedfast_peers_connected",
-            "Peers that are connected in both directions.",
-            peers.len(),
+            "seedfast_members_version",
+            "Version of the decision on the members.",
+            self.members_version(),
         );
-        metrics.gauge("seedfast_members", "Number of members of the cluster.", members.len());
-        metrics.gauge("seedfast_members_version", "Version of the decision on the members.", version);
-        metrics.gauge("seedfast_recording", "Whether turns are being recorded.", is_recording == Some(true));
-        metrics.gauge(
-            "seedfast_recording_ended",
-            "Whether a recording has ended.",
-            is_recording == Some(false),
-        );
-        for member in members.without(self.node).iter() {
-            metrics
-                .gauge(
-                    "seedfast_member_connected",
-                    "Whether that member is connected.",
-                    peers.contains(member),
-                )
-                .label("peer", member.0);
-        }
-        for DiagnosticGauge { name, help, labels, value } in self.diagnostics.gauges() {
-            let sample = metrics.gauge(&format!("seedfast_{name}"), help, value);
-            labels.iter().for_each(|(name, value)| _ = sample.label(name, value));
-        }
         metrics
     }
 
@@ -227,34 +208,33 @@ impl ServerHealth {
             }
         }
         // A peer that was refused may have stopped since.
-        for peer in self.diagnostics.unreachable_peers() {
+        for peer in self.host.diagnostics.unreachable_peers() {
             failures.insert(peer.node.0, peer.explanation);
         }
         failures
     }
 
     pub(super) fn status(&self) -> NodeStatus {
-        let (members, members_version) = self.members();
         let reason = self.readiness().err();
         let state = self.ask("describe_state", |process| process.describe_state()).ok().flatten();
         let metrics = self.metrics().values().filter(|(_, value)| value.is_finite()).collect();
         let mut warnings: Vec<String> = self.mistakes.borrow().values().cloned().collect();
         warnings.extend(self.hosted.borrow().figures.full_warning());
         warnings.extend(self.hosted.borrow().figures.checkpoint_warning());
-        warnings.extend(self.diagnostics.warnings());
-        if (self.is_recording)() == Some(false) {
+        warnings.extend(self.host.diagnostics.warnings());
+        if self.is_recording() == Some(false) {
             warnings.push("the recording has ended: restart the node to begin the next one".into());
         }
         NodeStatus {
-            node: self.node,
+            node: self.host.node,
             release: env!("CARGO_PKG_VERSION").into(),
             ready: reason.is_none(),
             reason,
-            members,
-            members_version,
-            connected: self.connected_peers(),
+            members: self.members(),
+            members_version: self.members_version(),
+            connected: self.host.connected_peers(),
             connection_failures: self.connection_failures(),
-            has_admin_password: self.has_admin_password,
+            has_admin_password: self.facts.has_admin_password,
             state: state.map(shortened),
             warnings,
             metrics,
@@ -283,24 +263,73 @@ impl MonitoringRoutes for ServerHealth {
         } else {
             self.check_ready()?;
         }
-        self.diagnostics.check_restart()?;
+        self.host.diagnostics.check_restart()?;
         if let Some(NodeId(member)) = self.disconnected_members().iter().next() {
             return Err(format!("node {member} is not connected"));
         }
-        match self.members().0.and(self.diagnostics.silent_peers()).iter().next() {
+        match self.members().and(self.host.diagnostics.silent_peers()).iter().next() {
             Some(NodeId(member)) => Err(format!("node {member} does not respond")),
             None => Ok(()),
         }
     }
 
     fn metrics_text(&self) -> String {
-        self.metrics().to_string()
+        self.protocol_metrics().to_string()
     }
 }
 
-impl ServedClients for ServerHealth {
+impl NodeService for ServerHealth {
+    const CHECK_INTERVAL: Duration = monitor::CHECK_INTERVAL;
+
+    fn serve_client(
+        self: Rc<Self>,
+        _: usize,
+        mut stream: SecureStream,
+        authenticator: Option<ClientAuthenticator>,
+    ) -> Visit {
+        stream.write(&mut self.facts.greeting.clone());
+        Box::pin(async move {
+            let is_forbidden: fn(&[u8]) -> bool =
+                match authenticate_native(authenticator.as_ref(), &mut stream).await {
+                    Some(_) if !self.facts.serves_clients => |_| true,
+                    Some(ClientRights::Ordinary) => self.facts.is_administrative,
+                    Some(ClientRights::All) => |_| false,
+                    None => return,
+                };
+            let runtime = self.host.runtime().clone();
+            let mut front_end = self.front_end.clone();
+            front_end.status = Rc::new(move || self.status().encode());
+            front_end.serve(runtime, stream, is_forbidden).await;
+        })
+    }
+
     fn connected(&self) -> usize {
-        self.connections.connected()
+        self.front_end.connections.connected()
+    }
+
+    fn members(&self) -> PeerSet {
+        self.hosted.borrow().roster.members()
+    }
+
+    fn is_recording(&self) -> Option<bool> {
+        (self.is_recording)()
+    }
+
+    fn check_accepted(&self) -> Result<(), ExitError> {
+        let ServiceFacts { is_restored, if_lost, .. } = self.facts;
+        let why = match self.host.mesh.reformatted() {
+            Some(Refused::SelfReformatted { by: NodeId(peer), recorded, own })
+                if is_restored && !supersedes(recorded, own) =>
+            {
+                format!(
+                    "node {peer} has run with another directory of this node in this generation: restore all nodes \
+                     under a new name, or {if_lost}"
+                )
+            }
+            Some(why) => monitor::explain(why, if_lost),
+            None => return self.hosted.borrow().refusal.clone().map_or(Ok(()), Err),
+        };
+        Err(ExitError::usage(format!("{}: {why}", self.host.data.display())))
     }
 
     async fn withdraw(&self) {
@@ -308,6 +337,10 @@ impl ServedClients for ServerHealth {
     }
 
     fn close(&self) {
-        self.connections.stop();
+        self.front_end.connections.stop();
+    }
+
+    fn halt_error(&self, why: &str) -> ExitError {
+        ExitError::halted(format!("node {} ({}) halted: {why}", self.host.node.0, self.host.data.display()))
     }
 }

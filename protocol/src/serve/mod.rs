@@ -2,7 +2,7 @@
 //!
 //! - `options`: their flags; `members`: the nodes of a cluster
 //! - `data`: `format`, and the identity of a data directory; `join`: that for a running cluster; `addresses`: its address book
-//! - `node`: `serve`, with its `process`, its `incarnation` and its `monitor`
+//! - `node`: what `serve` supplies to the host, with its `process` and its `monitor`
 //! - `figures`, `health`: what it counts and reports; `status`: the command that asks for that
 //! - `embedding`, `handle`: a node within an application; `panics`: a panic as an error
 //! - `founding`: the record with which it starts; `restore`: the command that begins a new generation
@@ -19,7 +19,6 @@ mod founding;
 mod grow;
 mod handle;
 mod health;
-mod incarnation;
 mod join;
 mod local;
 mod members;
@@ -42,7 +41,7 @@ use crate::definition::ProtocolDefinition;
 use clap::{Command, FromArgMatches, Subcommand};
 use options::{CallArgs, NodeCommand};
 use seedfast_node::exit_error::ExitError;
-use seedfast_node::{cluster, log, recovery, shell};
+use seedfast_node::{cluster, incarnation, log, recovery, shell};
 use std::ffi::OsString;
 use std::process::ExitCode;
 

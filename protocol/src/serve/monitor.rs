@@ -3,17 +3,15 @@
 use super::figures::TurnFigures;
 use super::health::ServerHealth;
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet};
+use seedfast_node::host::NodeHost;
 use seedfast_node::listeners::LoggedRefusals;
-use seedfast_node::security::SecureRuntime;
 use seedfast_runtime::runtime::Runtime;
-use seedfast_runtime::runtime::clients::Clients;
-use seedfast_runtime::runtime::drive::Stop;
-use seedfast_runtime::transport::{MeshView, Refused};
+use seedfast_runtime::transport::Refused;
 use seedfast_runtime::{MonitoringRoutes, queue_overflows, supersedes};
 use std::rc::Rc;
 use tracing::{info, warn};
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Minimum interval between two warnings of one kind. A protocol usually retransmits what was dropped.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -44,7 +42,8 @@ struct LossWarnings {
 }
 
 impl LossWarnings {
-    fn update(&mut self, mesh: &MeshView<SecureRuntime>, figures: &TurnFigures, now: Instant) {
+    fn update(&mut self, host: &NodeHost, figures: &TurnFigures, now: Instant) {
+        let mesh = &host.mesh;
         let counts = mesh.counts();
         self.oversized.update(counts.oversized, now, || {
             let (length, limit) = counts.last_oversized.unwrap_or_default();
@@ -57,7 +56,7 @@ impl LossWarnings {
         self.undecodable.update(figures.undecodable, now, || {
             format!("{}, or upgrade this node if its peer is newer", figures.last_undecodable)
         });
-        self.no_space.update(figures.device.without_space, now, || {
+        self.no_space.update(host.figures.borrow().device.without_space, now, || {
             "the file system is full, so nothing becomes durable: free some space".to_owned()
         });
         self.was_full &= figures.is_full();
@@ -69,27 +68,28 @@ impl LossWarnings {
     }
 }
 
-/// Runs until a peer reports that this node was formatted again, and stops the node then.
-pub(super) async fn run(health: Rc<ServerHealth>, clients: Clients, stop: Stop, if_lost: &str) {
-    let ServerHealth { runtime, mesh, hosted, differences, .. } = &*health;
+/// Runs until a peer reports that this node was formatted again.
+pub(super) async fn run(health: Rc<ServerHealth>) {
+    let ServerHealth { host, hosted, differences, front_end, .. } = &*health;
+    let NodeHost { secure: runtime, mesh, .. } = &**host;
     let mut was_ready = false;
     let mut refusals = LoggedRefusals::default();
     let mut warnings = LossWarnings::default();
     let mut reached = PeerSet::EMPTY;
     while mesh.reformatted().is_none() {
         let (now, counts) = (runtime.now().monotonic, mesh.counts());
-        clients.expire(now);
+        front_end.clients.expire(now);
         if let Some(why) = refusals.next(&counts, now, |_| true) {
             let why = match why {
                 Refused::Incompatible(peer) => match differences.borrow().get(&peer) {
                     Some(difference) => format!("node {} {difference}", peer.0),
                     None => format!("node {} was incompatible, and has been accepted since", peer.0),
                 },
-                why => explain(why, if_lost),
+                why => explain(why, health.facts.if_lost),
             };
             warn!(times = counts.refused, "a connection of a peer was refused: {why}");
         }
-        warnings.update(mesh, &hosted.borrow().figures, now);
+        warnings.update(host, &hosted.borrow().figures, now);
         let readiness = health.check_ready();
         if std::mem::replace(&mut was_ready, readiness.is_ok()) != was_ready {
             match readiness {
@@ -104,10 +104,8 @@ pub(super) async fn run(health: Rc<ServerHealth>, clients: Clients, stop: Stop, 
         for NodeId(peer) in before.iter().filter(|peer| !reached.contains(*peer)) {
             info!(peer, "lost the connection to a peer");
         }
-        health.update_diagnostics();
         runtime.sleep(now + CHECK_INTERVAL).await;
     }
-    stop.ask();
 }
 
 /// Returns the cause of a refusal and the next step.

@@ -1,36 +1,38 @@
-//! Runs one node with its data directory, its peers and its clients, all on one thread: for `serve`, and for applications.
+//! What a protocol's node supplies to [the host](host), for `serve` and for applications.
 
 use super::addresses::KnownAddresses;
 use super::data::{NodeIdentity, default_directory, if_lost};
 use super::fixed::FixedValues;
 use super::handle::{NodeAddresses, NodeError};
-use super::health::ServerHealth;
+use super::health::{ServerHealth, ServiceFacts};
 use super::options::ServeNodeArgs;
 use super::process::{HostedProcess, SharedProcess};
-use super::{founding, incarnation, monitor, panics, shapes};
+use super::shapes::PeerDifferences;
+use super::{founding, monitor, panics, shapes};
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::recording::RecordingTap;
-use crate::stack::{self, ClientFrontEnd, greeting};
-use seedfast_boundary::{Duration, NodeId, ObservationKind, Range, Start, one_line};
-use seedfast_node::assembly::{self, AfterRun, ProcessOwner, ServerAssembly};
-use seedfast_node::backend::log_backend;
+use crate::stack::{self, ClientFrontEnd, NodeRoster, greeting};
+use seedfast_boundary::{Duration, ObservationKind, Range, Start, one_line};
+use seedfast_node::assembly::{AfterRun, ProcessOwner};
 use seedfast_node::exit_error::ExitError;
-use seedfast_node::log::LogFormat;
-use seedfast_node::security::{
-    ClientRights, ObservationSink, SecureListener, SecureRuntime, authenticate_native,
+use seedfast_node::file_writer::FileWriter;
+use seedfast_node::host::{
+    self, BoundAddresses, ClientPort, NodeHost, NodeLayout, OpenTransport, ServerParts, ServerProgram,
+    StoredNode,
 };
-use seedfast_node::{directory, history, persistence, record};
+use seedfast_node::log::LogFormat;
+use seedfast_node::record;
+use seedfast_node::security::{ObservationSink, SecureRuntime};
 use seedfast_runtime::identity::IdentityGuard;
-use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Stop, drive, start};
-use seedfast_runtime::runtime::race::{Either, race};
-use seedfast_runtime::runtime::{Listener, Runtime, Stream, Task};
-use seedfast_runtime::transport::Refused;
-use seedfast_runtime::{supersedes, until_stopped};
+use seedfast_runtime::report_queues;
+use seedfast_runtime::runtime::drive::DriveEnd;
+use seedfast_runtime::runtime::race::race;
+use seedfast_runtime::runtime::{Runtime, Task};
+use seedfast_runtime_real::{RealDevice, RealRuntime, RealTask};
 use seedfast_typed::{OVERFLOW_ADVICE, with_overflow_report};
-
 use std::path::PathBuf;
 use std::rc::Rc;
-use tracing::{Level, debug, error, error_span, info};
+use tracing::{Level, debug, error_span, info};
 
 /// Maximum time for which a founder that has reached all others delays its start until the cluster has formed.
 const FORMING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -46,6 +48,16 @@ struct ServedNode {
     data: PathBuf,
     identity: NodeIdentity,
     known: KnownAddresses,
+    on_start: Option<OnStart>,
+    /// The task that calls it.
+    announcing: Option<RealTask>,
+}
+
+/// What follows the peers from the opening of the transport on.
+struct ProtocolPeers {
+    roster: NodeRoster<SecureRuntime>,
+    differences: PeerDifferences,
+    front_end: ClientFrontEnd,
 }
 
 /// Runs `serve`, which has the whole process for its node.
@@ -67,11 +79,12 @@ pub(super) fn run(
     owner: ProcessOwner,
     on_start: OnStart,
 ) -> Result<AfterRun, NodeError> {
-    let served = ServedNode::check(definition, options).map_err(NodeError::of)?;
-    let (id, flags) = (served.config.node.0, served.options.server.clone());
+    let served = ServedNode::check(definition, options, on_start).map_err(NodeError::of)?;
+    let layout = served.layout().map_err(NodeError::of)?;
+    let id = served.config.node.0;
     let _span = error_span!("node", id).entered();
-    let report = overflow_line(id, flags.log.format);
-    let serve = || assembly::run(flags, owner, |server| served.serve(server, on_start));
+    let report = overflow_line(id, layout.flags.log.format);
+    let serve = || host::run(layout, owner, served);
     panics::catch(|| with_overflow_report(Some(report.into()), serve))
         .map_err(|panic| NodeError::Panicked(format!("node {id} {panic}")))?
         .map_err(NodeError::of)
@@ -90,7 +103,11 @@ fn overflow_line(id: u8, format: LogFormat) -> String {
 }
 
 impl ServedNode {
-    fn check(definition: ProtocolDefinition, options: ServeNodeArgs) -> Result<Self, ExitError> {
+    fn check(
+        definition: ProtocolDefinition,
+        options: ServeNodeArgs,
+        on_start: OnStart,
+    ) -> Result<Self, ExitError> {
         let settings = options.settings.values(&definition)?;
         let data = options.data.clone().or_else(|| Some(default_directory(&definition, options.id?)));
         let data = data.ok_or_else(|| ExitError::usage("no node is named: add --id or --data"))?;
@@ -107,204 +124,160 @@ impl ServedNode {
             settings,
             has_transport: true,
         };
-        Ok(ServedNode { definition, config, options, data, identity, known })
+        Ok(ServedNode {
+            definition,
+            config,
+            options,
+            data,
+            identity,
+            known,
+            on_start: Some(on_start),
+            announcing: None,
+        })
     }
 
-    async fn serve(self, mut server: ServerAssembly, on_start: OnStart) -> Result<(), ExitError> {
-        let ServedNode { definition, config, options, data, identity, known } = &self;
-        let (node, flags, cluster) = (config.node, &options.server, known.nodes());
-        server.secure.observations = tracing::enabled!(Level::DEBUG).then(log_sink);
-        let (secure, runtime, stop) =
-            (server.secure.clone(), server.secure.real.clone(), server.stop.clone());
-        let files = server.files.clone();
-        let synced = data.clone();
-        files.run(move || directory::sync(&synced)).await?;
-        let mut devices = vec![directory::open_journal(&runtime, identity.media, data).await?];
-        let (risks, checked, media) = (flags.persistence, data.clone(), identity.media);
-        files.run(move || risks.check(persistence::SYSFS.as_ref(), &checked, media, None)).await?;
-        let fixed = FixedValues::of(definition, &config.settings);
-        let (stored, locked) = (fixed.clone(), data.clone());
-        files.run(move || stored.store(&locked)).await?;
-        log_backend(&runtime);
-        directory::log_write_strategy(identity.size, devices[0].means());
-        let me = cluster.replica(node).map_err(ExitError::usage)?;
+    fn layout(&self) -> Result<NodeLayout, ExitError> {
+        let ServedNode { definition, config, identity, .. } = self;
+        let flags = self.options.server.clone();
+        let cluster = self.known.nodes();
+        let me = cluster.replica(config.node).map_err(ExitError::usage)?.clone();
         // `format --join` asks at the port for clients, so some node needs one.
         let is_contact = definition.has_address_book() && definition.servers(config.nodes).is_empty();
-        let listener = match definition.group_of(node).serves_clients || is_contact {
-            true => Some(server.listen("clients", flags.listen.as_ref().unwrap_or(&me.clients)).await?),
-            false => None,
-        };
-        let (owner, loaded) = (identity.clone(), data.clone());
-        let (file, mut record) = files.run(move || founding::load(&owner, &loaded)).await?;
-        let journals = vec![Range { at: 0, length: identity.size }];
-        let store = history::begin_start(&files, file, &mut record, &mut devices[0], journals).await?;
-        let transport_id = record.lineage.transport_id(identity.cluster);
-        let identification = directory::identification(data, identity.journal())?;
-        let mut endpoint = server.open_ports(transport_id, me, &cluster.replicas, identification).await?;
-        let differences = shapes::check_peers(&mut endpoint, definition, fixed);
-        let mut front_end = ClientFrontEnd::new(options.client_timeout.into());
-        front_end.needs_subscription = !definition.has_address_book();
-        let (roster, guard) = known.attach(&secure, &endpoint, &front_end, &files, record, store);
-        let (mesh, if_lost) = (endpoint.watch(), if_lost(definition));
-        let check_accepted = || match mesh.reformatted() {
-            Some(Refused::SelfReformatted { by: NodeId(peer), recorded, own })
-                if identity.is_restored && !supersedes(recorded, own) =>
-            {
-                Err(ExitError::usage(format!(
-                    "{}: node {peer} has run with another directory of this node in this generation: restore all nodes \
-                     under a new name, or {if_lost}",
-                    data.display()
-                )))
-            }
-            Some(why) => {
-                Err(ExitError::usage(format!("{}: {}", data.display(), monitor::explain(why, if_lost))))
-            }
-            None => Ok(()),
-        };
-        stack::join(&secure, &endpoint, roster.members().without(node)).await;
-        if roster.members().without(node).and_not(mesh.reached_peers()).is_empty() {
-            // The last founder of a new cluster reports its start only after its first turn, as any other node does.
-            let late = secure.sleep(secure.now().monotonic + FORMING_TIMEOUT);
-            race(&secure, guard.until(|guard| guard.is_admitted() || guard.is_excluded()), late).await;
-        }
-        files.flush(&runtime).await;
-        check_accepted()?;
+        let has_port = definition.group_of(config.node).serves_clients || is_contact;
+        let port =
+            ClientPort { whom: "clients", address: flags.listen.as_ref().unwrap_or(&me.clients).clone() };
+        Ok(NodeLayout {
+            flags,
+            data: self.data.clone(),
+            media: identity.media,
+            journals: vec![Range { at: 0, length: identity.size }],
+            dax: None,
+            cluster: identity.cluster,
+            me,
+            nodes: cluster.replicas,
+            client_ports: has_port.then_some(port).into_iter().collect(),
+            observations: tracing::enabled!(Level::DEBUG).then(log_sink),
+            numbers_incarnations: true,
+            refuse_input: None,
+        })
+    }
 
-        let tape = flags.record.begin(node, &files).await?;
-        let mut tap = RecordingTap::begin(tape, definition, identity.cluster, config);
-        let count_start = async || {
-            let counted = data.clone();
-            files.run(move || incarnation::next(&counted)).await.map_err(|why| {
-                ExitError::of_io(&why, format!("{}: this start cannot be counted: {why}", data.display()))
-            })
-        };
-        // An admitted node does not wait again before its first turn, so it is announced only once that has run.
-        let mut incarnation = if guard.is_admitted() { Some(count_start().await?) } else { None };
+    fn fixed_values(&self) -> FixedValues {
+        FixedValues::of(&self.definition, &self.config.settings)
+    }
+
+    fn facts(&self, host: &NodeHost) -> ServiceFacts {
+        let definition = &self.definition;
+        ServiceFacts {
+            greeting: greeting::encode(definition.name, host.node, host.secure.credentials.has_password()),
+            serves_clients: definition.group_of(host.node).serves_clients,
+            is_administrative: definition.is_administrative,
+            has_admin_password: self.options.server.security.admin_password_file.is_some(),
+            is_restored: self.identity.is_restored,
+            if_lost: if_lost(definition),
+        }
+    }
+}
+
+impl ServerProgram for ServedNode {
+    type Peers = ProtocolPeers;
+    type Service = ServerHealth;
+    type Process = SharedProcess;
+    type Tap = RecordingTap;
+
+    async fn load(
+        &self,
+        _: &RealRuntime,
+        files: &FileWriter,
+        _: &mut Vec<RealDevice>,
+    ) -> Result<StoredNode, ExitError> {
+        let fixed = self.fixed_values();
+        let identity = self.identity.clone();
+        let data = self.data.clone();
+        let load = move || fixed.store(&data).and_then(|()| founding::load(&identity, &data));
+        let (file, record) = files.run(load).await?;
+        let transport_id = record.lineage.transport_id(self.identity.cluster);
+        Ok(StoredNode { journal: self.identity.journal(), transport_id, record, file })
+    }
+
+    fn attach(&self, transport: OpenTransport<'_>) -> (Rc<IdentityGuard<SecureRuntime>>, ProtocolPeers) {
+        let OpenTransport { runtime, mesh, files, record, store, .. } = transport;
+        let differences = shapes::check_peers(mesh, &self.definition, self.fixed_values());
+        let mut front_end = ClientFrontEnd::new(self.options.client_timeout.into());
+        front_end.needs_subscription = !self.definition.has_address_book();
+        let (roster, guard) = self.known.attach(runtime, mesh, &front_end, files, record, store);
+        report_queues(mesh);
+        (guard, ProtocolPeers { roster, differences, front_end })
+    }
+
+    async fn assemble(
+        &self,
+        host: &Rc<NodeHost>,
+        peers: ProtocolPeers,
+        _: &Start,
+    ) -> Result<ServerParts<Self>, ExitError> {
+        let ServedNode { definition, config, .. } = self;
+        let ProtocolPeers { roster, differences, front_end } = peers;
+        meet_peers(host, &roster).await;
+        let record = self.options.server.record.clone();
+        let tape = record.begin(host.node, &host.files).await?;
+        let tap = RecordingTap::begin(tape, definition, self.identity.cluster, config);
         let hosted = HostedProcess::new(
             definition.with_inner_kinds().process(config),
             config.nodes,
             roster,
-            guard.clone(),
-            data.clone(),
-            files.clone(),
-            stop.clone(),
+            host.clone(),
         );
-        let mut process = SharedProcess {
+        let process = SharedProcess {
             hosted: Rc::new(hosted.into()),
-            clock: runtime.clone(),
             allows_caught_panics: definition.allows_caught_panics,
         };
         let clients = front_end.clients.clone();
-        let has_admin_password = flags.security.admin_password_file.is_some();
-        let health = ServerHealth::new(
-            node,
-            &process,
-            (endpoint.watch(), differences),
-            server.diagnostics(me, &endpoint, data),
-            &front_end.connections,
-            &tap,
-            has_admin_password,
-        );
-        let addresses = NodeAddresses {
-            peers: endpoint.address().to_owned(),
-            clients: listener.as_ref().map(Listener::address),
-            metrics: server.monitor(health.clone()),
-        };
-        if let Some(listener) = listener {
-            self.accept_clients(&mut server, listener, front_end, health.clone());
-        }
-        let (needs_renewal, watched) = (tap.needs_renewal(), health.clone());
-        let may_restart = move || needs_renewal() && watched.disconnected_members().is_empty();
-        server.supervise(
-            health.clone(),
-            flags.record.clone().renewal(node, runtime.clone(), files.clone(), may_restart),
-        );
-        runtime.spawn(monitor::run(health.clone(), clients.clone(), stop.clone(), if_lost));
-        info!(
-            protocol = definition.name,
-            generation = identity.generation.as_ref().map(|generation| generation.name()),
-            peers = addresses.peers,
-            clients = addresses.clients,
-            metrics = addresses.metrics,
-            settings = ?config.settings,
-            "listening"
-        );
-        // It does not run if the first burst ends the node.
-        let announcing = runtime.spawn(async move { on_start(addresses, health) });
-
-        if incarnation.is_none() && await_admission(&secure, &guard, &stop).await {
-            incarnation = Some(count_start().await?);
-        }
-        let mut ports = Ports { endpoint, devices, clients, stop };
-        let mut ended = None;
-        if let Some(incarnation) = incarnation {
-            let start = Start {
-                incarnation,
-                ..start(&secure, identity.cluster, node, &ports.endpoint, &ports.devices)
-            };
-            ended = guard.while_admitted(drive(&secure, &mut process, start, &mut ports, &mut tap)).await;
-        }
-        if ended.is_none()
-            && let Some(why) = guard.obstacle().filter(|_| guard.is_excluded())
-        {
-            error!("{why}");
-            // It keeps responding to probes and to `status`, which name the cause.
-            until_stopped(&ports.stop).await;
-        }
-        let ended = ended.unwrap_or(DriveEnd::Stopped);
-        guard.finish();
-        announcing.cancel();
-        tap.finish(&ended);
-        files.flush(&runtime).await;
-        check_accepted()?;
-        if let Some(why) = &process.hosted.borrow().refusal {
-            return Err(why.clone());
-        }
-        match ended {
-            DriveEnd::Stopped => Ok(()),
-            DriveEnd::Halted(why) => {
-                Err(ExitError::halted(format!("node {} ({}) halted: {why}", node.0, data.display())))
-            }
-        }
+        let service = ServerHealth::new(host, &process, differences, front_end, &tap, self.facts(host));
+        let needs_renewal = tap.needs_renewal();
+        let health = service.clone();
+        let may_restart = move || needs_renewal() && health.disconnected_members().is_empty();
+        let renewal = record.renewal(host.node, host.runtime().clone(), host.files.clone(), may_restart);
+        Ok(ServerParts { service, process, tap, clients, renewal: Box::pin(renewal) })
     }
 
-    fn accept_clients(
-        &self,
-        server: &mut ServerAssembly,
-        listener: SecureListener,
-        mut front_end: ClientFrontEnd,
-        health: Rc<ServerHealth>,
-    ) {
-        let greeting =
-            greeting::encode(self.definition.name, self.config.node, listener.credentials.has_password());
-        front_end.status = Rc::new(move || health.status().encode());
-        let serves_clients = self.definition.group_of(self.config.node).serves_clients;
-        let is_administrative = self.definition.is_administrative;
-        let shared = (server.secure.clone(), front_end);
-        server.accept("a client", listener, move |mut stream, authenticator| {
-            let (secure, front_end) = shared.clone();
-            stream.write(&mut greeting.clone());
-            async move {
-                let is_forbidden: fn(&[u8]) -> bool =
-                    match authenticate_native(authenticator.as_ref(), &mut stream).await {
-                        Some(_) if !serves_clients => |_| true,
-                        Some(ClientRights::Ordinary) => is_administrative,
-                        Some(ClientRights::All) => |_| false,
-                        None => return,
-                    };
-                front_end.serve(secure.real, stream, is_forbidden).await;
-            }
-        });
+    fn announce(&mut self, health: &Rc<ServerHealth>, addresses: BoundAddresses) {
+        let BoundAddresses { peers, clients, metrics } = addresses;
+        info!(
+            protocol = self.definition.name,
+            generation = self.identity.generation.as_ref().map(|generation| generation.name()),
+            peers,
+            clients,
+            metrics,
+            settings = ?self.config.settings,
+            "listening"
+        );
+        let runtime = health.host.runtime();
+        runtime.spawn(monitor::run(health.clone()));
+        let health = health.clone();
+        // It does not run if the first burst ends the node.
+        let call =
+            |on_start: OnStart| async move { on_start(NodeAddresses { peers, clients, metrics }, health) };
+        self.announcing = self.on_start.take().map(|on_start| runtime.spawn(call(on_start)));
+    }
+
+    fn finish(self, _: SharedProcess, tap: RecordingTap, ended: &DriveEnd) {
+        self.announcing.into_iter().for_each(Task::cancel);
+        tap.finish(ended);
     }
 }
 
-/// Waits until the cluster has formed. Returns false if the node is excluded or stopped first.
-async fn await_admission(runtime: &SecureRuntime, guard: &IdentityGuard<SecureRuntime>, stop: &Stop) -> bool {
-    if let Some(why) = guard.obstacle().filter(|_| !guard.is_excluded()) {
-        info!("{why}");
+/// Gives the peers that run the time to object to this node, and stores what they have reported.
+async fn meet_peers(host: &NodeHost, roster: &NodeRoster<SecureRuntime>) {
+    let NodeHost { secure, mesh, guard, .. } = host;
+    let peers = || roster.members().without(host.node);
+    stack::await_peers(secure, mesh, peers()).await;
+    if peers().and_not(mesh.reached_peers()).is_empty() {
+        // The last founder of a new cluster reports its start only after its first turn, as any other node does.
+        let late = secure.sleep(secure.now().monotonic + FORMING_TIMEOUT);
+        race(secure, guard.until(|guard| guard.is_admitted() || guard.is_excluded()), late).await;
     }
-    let decided = guard.until(|guard| guard.is_admitted() || guard.is_excluded());
-    race(runtime, decided, until_stopped(stop)).await == Either::First(()) && guard.is_admitted()
+    host.files.flush(secure).await;
 }
 
 /// Returns the sink that logs the lines of `Context::log`.

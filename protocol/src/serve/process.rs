@@ -8,34 +8,25 @@ use crate::stack::readiness::ReportedProgress;
 use crate::types::log_shapes;
 use seedfast_boundary::{HostNote, Input, Now, Outbox, PeerSet, Process, with_notes};
 use seedfast_node::exit_error::ExitError;
-use seedfast_node::file_writer::FileWriter;
+use seedfast_node::host::NodeHost;
 use seedfast_node::security::SecureRuntime;
 use seedfast_runtime::defer_outputs;
-use seedfast_runtime::identity::IdentityGuard;
-use seedfast_runtime::runtime::Runtime;
-use seedfast_runtime::runtime::drive::Stop;
-use seedfast_runtime_real::RealRuntime;
 use seedfast_typed::TypeShapes;
 use std::cell::{Cell, RefCell};
-use std::path::PathBuf;
 use std::rc::Rc;
 use tracing::{info, warn};
 
 /// The process as the loop drives it. Monitoring reads it between two bursts.
 pub(super) struct SharedProcess {
     pub(super) hosted: Rc<RefCell<HostedProcess>>,
-    pub(super) clock: RealRuntime,
     pub(super) allows_caught_panics: bool,
 }
 
 pub(super) struct HostedProcess {
     pub(super) process: Box<dyn InspectableProcess>,
-    data: PathBuf,
-    files: FileWriter,
-    stop: Stop,
+    host: Rc<NodeHost>,
     pub(super) progress: ReportedProgress,
     pub(super) roster: NodeRoster<SecureRuntime>,
-    pub(super) guard: Rc<IdentityGuard<SecureRuntime>>,
     pub(super) is_storing_types: Rc<Cell<bool>>,
     /// The shapes of the log, from when it is opened. A node has one device, so further logs are not checked.
     opened: Option<TypeShapes>,
@@ -50,19 +41,13 @@ impl HostedProcess {
         process: Box<dyn InspectableProcess>,
         founders: PeerSet,
         roster: NodeRoster<SecureRuntime>,
-        guard: Rc<IdentityGuard<SecureRuntime>>,
-        data: PathBuf,
-        files: FileWriter,
-        stop: Stop,
+        host: Rc<NodeHost>,
     ) -> Self {
         HostedProcess {
             process,
-            data,
-            files,
-            stop,
+            host,
             progress: ReportedProgress::new(founders),
             roster,
-            guard,
             is_storing_types: Rc::default(),
             opened: None,
             stored: None,
@@ -85,11 +70,11 @@ impl HostedProcess {
     /// The reads of the log complete in a later burst, and the loop stops before that.
     fn check_types(&mut self, current: TypeShapes) {
         shapes::warn_if_untraceable(&current);
-        match shapes::check_stored(&self.data, &current) {
+        match shapes::check_stored(&self.host.data, &current) {
             Ok(stored) => self.stored = stored,
             Err(why) => {
                 self.refusal = Some(why);
-                self.stop.ask();
+                self.host.stop.ask();
             }
         }
         self.opened = Some(current);
@@ -105,12 +90,12 @@ impl HostedProcess {
         if self.stored.replace(updated.clone()).as_ref() == Some(&updated) {
             return;
         }
-        let data = self.data.clone();
-        let written = self.files.run(move || shapes::store(&data, &updated));
+        let data = self.host.data.clone();
+        let written = self.host.files.run(move || shapes::store(&data, &updated));
         let is_storing = self.is_storing_types.clone();
         is_storing.set(true);
         // No record of a new type may reach the log before the file makes older builds refuse it.
-        defer_outputs(&self.stop, async move {
+        defer_outputs(&self.host.stop, async move {
             if let Err(why) = written.await {
                 // The journal is preallocated, so the node can still serve on a full file system.
                 warn!(
@@ -134,7 +119,7 @@ impl HostedProcess {
             HostNote::LogRecovered => self.store_types(),
             HostNote::Checkpoint { bytes, limit } => self.note_checkpoint(CheckpointSize { bytes, limit }),
             HostNote::LogFull(is_full) => self.figures.is_log_full = is_full,
-            HostNote::LogPosition(position) => self.guard.set_position(position),
+            HostNote::LogPosition(position) => self.host.guard.set_position(position),
             HostNote::Members { version, members } => self.roster.set_members(version, members),
             HostNote::LogOpened(_) | HostNote::WalFlushed | HostNote::Event(..) | HostNote::Record { .. } => {
             }
@@ -145,18 +130,15 @@ impl HostedProcess {
 impl Process for SharedProcess {
     fn turn(&mut self, now: Now, input: Input, out: &mut Outbox) {
         let hosted = &mut *self.hosted.borrow_mut();
-        let (ends_burst, earlier) = (matches!(input, Input::EndOfBurst), out.outputs().len());
-        hosted.figures.count_input(now.monotonic, &input);
+        let earlier = out.outputs().len();
+        hosted.figures.count_input(&input);
         let notes = with_notes(out, |out| hosted.process.turn(now, input, out));
         panics::check_tasks(self.allows_caught_panics);
         for note in notes {
             hosted.take_note(note);
         }
         for output in out.outputs().iter().skip(earlier) {
-            hosted.figures.count_output(now.monotonic, output);
-        }
-        if ends_burst {
-            hosted.figures.count_burst(now.monotonic, self.clock.now().monotonic);
+            hosted.figures.count_output(output);
         }
     }
 }

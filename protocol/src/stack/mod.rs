@@ -16,9 +16,8 @@ pub(crate) use screen::{NodeScreen, ScreenedNode};
 
 use seedfast_boundary::{Duration, PeerSet, QueueRelease};
 use seedfast_runtime::frame::{LONGEST_ANSWER, LONGEST_REQUEST};
-use seedfast_runtime::report_queues;
 use seedfast_runtime::runtime::Runtime;
-use seedfast_runtime::transport::{Limits, Mesh};
+use seedfast_runtime::transport::{Limits, MeshView};
 use seedfast_typed::{MAX_REQUEST, MAX_RESPONSE};
 
 // Nodes read these limits from `seedfast-typed`, which does not depend on the runtime that enforces them.
@@ -39,12 +38,11 @@ pub(crate) const FORBIDDEN_REQUEST: &[u8] = b"forbidden request";
 pub(crate) const MAX_START_DELAY: Duration = Limits::DEFAULT.max_delay.times(2);
 const START_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Prepares the transport for a process. It waits until all `peers` have accepted this node, or those that run have had
+/// Waits until all `peers` have accepted this node, or those that run have had
 /// time to object: a node that was formatted again must not respond to clients from its empty state meanwhile.
-pub(crate) async fn join<R: Runtime>(runtime: &R, mesh: &Mesh<R>, peers: PeerSet) {
-    report_queues(mesh);
+pub(crate) async fn await_peers<R: Runtime>(runtime: &R, mesh: &MeshView<R>, peers: PeerSet) {
     let until = runtime.now().monotonic + MAX_START_DELAY;
-    while !peers.and_not(mesh.watch().reached_peers()).is_empty() && runtime.now().monotonic < until {
+    while !peers.and_not(mesh.reached_peers()).is_empty() && runtime.now().monotonic < until {
         runtime.sleep(runtime.now().monotonic + START_CHECK_INTERVAL).await;
     }
 }

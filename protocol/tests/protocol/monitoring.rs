@@ -165,6 +165,9 @@ fn a_node_warns_from_half_of_the_limit_of_its_checkpoint() {
         metric(address, "seedfast_checkpoint_bytes") / metric(address, "seedfast_checkpoint_bytes_limit");
     assert!((0.4..0.41).contains(&share), "{share}");
     assert_eq!(missing_metrics("seedfast-protocol", &get(address, "/metrics")), [""; 0]);
+    wait_until_has(address, "/metrics", "seedfast_peer_unreachable");
+    let without_tls = ["seedfast_certificate_expiry_timestamp_seconds"];
+    assert_eq!(missing_metrics("seedfast-nodes", &get(address, "/metrics")), without_tls);
     assert!(!status(&site, "--cluster CLUSTER", 1, "calm").contains("warning"));
     client(&site).call(&Order::Checkpoint(55)).unwrap();
     assert!(node.prints("the checkpoint takes 55 %").ends_with("`grow --size 4MiB`"));

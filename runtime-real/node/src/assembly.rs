@@ -1,12 +1,10 @@
-//! The server around a process, for `seedfast-kv` and for protocols: its flags, runtime, ports, monitoring and shutdown.
-//!
-//! [`run`] creates it. Its caller opens the ports, supplies what serves them, and drives its process, all on one thread.
+//! The flags that every server has, and the ports of its [host](crate::host), from their opening to the shutdown.
 
 use crate::backend::BackendOptions;
 use crate::cluster::{ClusterMember, HostPort};
 use crate::diagnostics::{BoundPort, NodeDiagnostics};
 use crate::exit_error::ExitError;
-use crate::file_writer::FileWriter;
+use crate::host::NodeService;
 use crate::listeners::{RESERVED, Visit, accept_all, listen_when_possible};
 use crate::log::LogOptions;
 use crate::persistence::PersistenceFlags;
@@ -87,24 +85,10 @@ pub enum AfterRun {
     Restart,
 }
 
-/// The steps of a shutdown that depend on what is served.
-pub trait ServedClients: 'static {
-    /// Returns the number of connected clients.
-    fn connected(&self) -> usize;
-    /// Makes the node unready, and passes its duties on. Clients are still served meanwhile.
-    fn withdraw(&self) -> impl Future<Output = ()>;
-    /// Lets each connection end after its pending responses.
-    fn close(&self);
-}
-
-/// A server that is being assembled.
-pub struct ServerAssembly {
+/// The credentials and the ports of a server.
+pub(crate) struct ServerAssembly {
     /// The runtime of the transport.
-    pub secure: SecureRuntime,
-    /// The signal for the loop that drives the process.
-    pub stop: Stop,
-    /// The writer of the files in the data directory.
-    pub files: FileWriter,
+    pub(crate) secure: SecureRuntime,
     flags: ServerFlags,
     /// Completes when the owner requests the shutdown.
     requested: Pin<Box<dyn Future<Output = ()>>>,
@@ -114,54 +98,43 @@ pub struct ServerAssembly {
     client_ports: Vec<BoundPort>,
     accepting: Vec<RealTask>,
     monitoring: Option<SecureListener>,
-    next: Rc<Cell<AfterRun>>,
 }
 
-/// Runs `main` on this thread. Afterwards, all ports and devices are free again.
-pub fn run<F: Future<Output = Result<(), ExitError>>>(
-    flags: ServerFlags,
-    owner: ProcessOwner,
-    main: impl FnOnce(ServerAssembly) -> F + 'static,
-) -> Result<AfterRun, ExitError> {
-    let options = flags.backend.runtime_options().busy_poll(flags.busy_poll);
-    let assemble = |real: RealRuntime| async move {
-        if matches!(owner, ProcessOwner::Server) {
-            keep_freed_memory();
-            record::delay_crashes();
-            // Listeners keep to whichever limit results.
-            let _ = open_more_files();
-        }
-        let (credentials, rdma) = (flags.security.watch()?, flags.rdma.available()?);
-        let gate = ClientGate::start(&real, &credentials);
+/// Adapts the operating system's process to a server, unless an application owns it.
+pub(crate) fn tune_process(owner: &ProcessOwner) {
+    if matches!(owner, ProcessOwner::Server) {
+        keep_freed_memory();
+        record::delay_crashes();
+        // Listeners keep to whichever limit results.
+        let _ = open_more_files();
+    }
+}
+
+impl ServerAssembly {
+    /// Loads the credentials.
+    pub(crate) async fn new(
+        real: RealRuntime,
+        flags: ServerFlags,
+        owner: ProcessOwner,
+    ) -> Result<Self, ExitError> {
         let (requested, patience): (Pin<Box<dyn Future<Output = ()>>>, _) = match owner {
             ProcessOwner::Server => (Box::pin(shutdown::requested(real.clone(), flags.with_parent)), None),
             ProcessOwner::Application(requested) => (requested, Some(EMBEDDED_PATIENCE)),
         };
-        let secure = SecureRuntime { real, credentials, rdma, observations: None };
-        let next = Rc::new(Cell::new(AfterRun::Nothing));
-        let (stop, client_ports, accepting, monitoring) = Default::default();
-        let server = ServerAssembly {
-            secure,
-            stop,
-            files: FileWriter::start(),
+        let credentials = flags.security.watch()?;
+        let rdma = flags.rdma.available()?;
+        Ok(ServerAssembly {
+            gate: ClientGate::start(&real, &credentials),
+            secure: SecureRuntime { real, credentials, rdma, observations: None },
             flags,
             requested,
             patience,
-            gate,
-            client_ports,
-            accepting,
-            monitoring,
-            next: next.clone(),
-        };
-        match main(server).await {
-            Err(error) if !error.is_stop() => Err(error),
-            _ => Ok(next.get()),
-        }
-    };
-    seedfast_runtime_real::run(options, assemble).map_err(ExitError::of_runtime)?
-}
+            client_ports: Vec::new(),
+            accepting: Vec::new(),
+            monitoring: None,
+        })
+    }
 
-impl ServerAssembly {
     /// Opens a port as soon as its address is there, unless the shutdown is requested first.
     async fn open<T, F: Future<Output = Result<T, Error>>>(
         &mut self,
@@ -193,7 +166,11 @@ impl ServerAssembly {
     }
 
     /// Opens a port for clients, before [`open_ports`](Self::open_ports). `whom` names them in errors.
-    pub async fn listen(&mut self, whom: &str, address: &HostPort) -> Result<SecureListener, ExitError> {
+    pub(crate) async fn listen(
+        &mut self,
+        whom: &str,
+        address: &HostPort,
+    ) -> Result<SecureListener, ExitError> {
         let listener = self.listen_for(Audience::Clients, whom, address).await?;
         self.client_ports.push(BoundPort { requested: address.clone(), bound: listener.address() });
         Ok(listener)
@@ -201,7 +178,7 @@ impl ServerAssembly {
 
     /// Opens the ports for monitoring and for peers, and checks that the security flags allow all ports. No peer is
     /// accepted before the caller next waits.
-    pub async fn open_ports(
+    pub(crate) async fn open_ports(
         &mut self,
         cluster: ClusterId,
         me: &ClusterMember,
@@ -227,7 +204,7 @@ impl ServerAssembly {
     }
 
     /// Returns the diagnostics of the ports that are open.
-    pub fn diagnostics(
+    pub(crate) fn diagnostics(
         &self,
         me: &ClusterMember,
         mesh: &Mesh<SecureRuntime>,
@@ -247,7 +224,7 @@ impl ServerAssembly {
     }
 
     /// Serves each client of a port in its own task, until the shutdown.
-    pub fn accept<F: Future<Output = ()> + 'static>(
+    pub(crate) fn accept<F: Future<Output = ()> + 'static>(
         &mut self,
         whom: &'static str,
         listener: SecureListener,
@@ -261,7 +238,7 @@ impl ServerAssembly {
     }
 
     /// Serves monitoring, also during the shutdown, if the flags ask for it. Returns its address.
-    pub fn monitor(&mut self, routes: Rc<impl MonitoringRoutes + 'static>) -> Option<String> {
+    pub(crate) fn monitor(&mut self, routes: Rc<impl MonitoringRoutes + 'static>) -> Option<String> {
         let (listener, runtime) = (self.monitoring.take()?, self.secure.real.clone());
         let address = listener.address();
         let visit = move |stream| -> Visit {
@@ -276,22 +253,30 @@ impl ServerAssembly {
         Some(address)
     }
 
-    /// Completes the assembly. On the owner's request, or after `renewal`, the server withdraws, lets pending requests
+    /// Returns what is to follow the run. On the owner's request, or after `renewal`, the server withdraws, lets pending requests
     /// finish for a bounded time, and stops the loop. Nothing has to be saved, because acknowledged writes are durable.
-    pub fn supervise(self, clients: Rc<impl ServedClients>, renewal: impl Future<Output = ()> + 'static) {
+    pub(crate) fn supervise(
+        self,
+        clients: Rc<impl NodeService>,
+        renewal: impl Future<Output = ()> + 'static,
+        stop: Stop,
+    ) -> Rc<Cell<AfterRun>> {
+        let after_run = Rc::new(Cell::new(AfterRun::Nothing));
+        let next = after_run.clone();
         let runtime = self.secure.real.clone();
         self.secure.spawn(async move {
             // The owner checks for requests that arrive from now on before it begins the next run.
             if let Either::Second(()) = race(&runtime, self.requested, renewal).await {
                 info!(clients = clients.connected(), "restarting to begin a new recording");
-                self.next.set(AfterRun::Restart);
+                next.set(AfterRun::Restart);
             }
             info!(clients = clients.connected(), "shutting down: finishing pending requests");
             clients.withdraw().await;
             self.accepting.into_iter().for_each(Task::cancel);
             clients.close();
             shutdown::drain(&runtime, || clients.connected()).await;
-            self.stop.ask();
+            stop.ask();
         });
+        after_run
     }
 }

@@ -1,6 +1,7 @@
 //! What a node can find out about its ports and certificates, for the log, the status and the metrics of every server.
 
 use crate::cluster::HostPort;
+use crate::host::NodeMetric;
 use crate::restart_probe::RestartProbe;
 use crate::security::{Audience, SecureRuntime};
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet, one_line};
@@ -43,18 +44,6 @@ pub struct UnreachablePeer {
     pub cause: &'static str,
     /// The address, the cause and the next step.
     pub explanation: String,
-}
-
-/// One sample of a gauge. Its labels need no escaping.
-pub struct DiagnosticGauge {
-    /// The name of the metric.
-    pub name: &'static str,
-    /// The description of the metric.
-    pub help: &'static str,
-    /// The names and the values of its labels.
-    pub labels: Vec<(&'static str, String)>,
-    /// The current value.
-    pub value: u64,
 }
 
 /// The time from which a peer's failure may be logged, and the cause that was logged last.
@@ -110,7 +99,7 @@ impl NodeDiagnostics {
     }
 
     /// Takes the present members, sends heartbeats, and logs what is new. It has to be called several times a second.
-    pub fn update(&self, members: PeerSet) {
+    pub(crate) fn update(&self, members: PeerSet) {
         let now = self.secure.now().monotonic;
         if now >= self.next_heartbeat.get() {
             self.next_heartbeat.set(now + HEARTBEAT_INTERVAL);
@@ -187,34 +176,33 @@ impl NodeDiagnostics {
     }
 
     /// Returns the samples, of which those with one name are adjacent.
-    pub fn gauges(&self) -> Vec<DiagnosticGauge> {
-        let mut gauges = vec![DiagnosticGauge {
-            name: "loopback_only",
-            help: "Whether other machines need a port that listens only on loopback.",
-            labels: Vec::new(),
-            value: self.loopback_warning().is_some().into(),
-        }];
-        gauges.push(DiagnosticGauge {
-            name: "identity_conflicts",
-            help: "Peers that are being refused for their installation or generation, or as duplicates.",
-            labels: Vec::new(),
-            value: conflicts(&self.mesh).len() as u64,
-        });
-        gauges.extend(self.unreachable_peers().iter().map(|peer| DiagnosticGauge {
-            name: "peer_unreachable",
-            help: "Present while connections to that member fail, with the cause.",
-            labels: vec![("peer", peer.node.0.to_string()), ("cause", peer.cause.into())],
-            value: 1,
-        }));
-        gauges.extend(self.secure.credentials.certificates().iter().map(|dates| DiagnosticGauge {
-            name: "certificate_expiry_timestamp_seconds",
-            help: "When the certificate of that port expires.",
-            labels: vec![(
-                "port",
-                if dates.audience == Audience::Peers { "peers" } else { "clients" }.into(),
-            )],
-            value: dates.not_after,
-        }));
+    pub(crate) fn gauges(&self) -> Vec<NodeMetric> {
+        let mut gauges = vec![
+            NodeMetric::new(
+                "loopback_only",
+                "Whether other machines need a port that listens only on loopback.",
+                self.loopback_warning().is_some(),
+            ),
+            NodeMetric::new(
+                "identity_conflicts",
+                "Peers that are being refused for their installation or generation, or as duplicates.",
+                conflicts(&self.mesh).len() as u64,
+            ),
+        ];
+        for UnreachablePeer { node, cause, .. } in self.unreachable_peers() {
+            let help = "Present while connections to that member fail, with the cause.";
+            gauges.push(
+                NodeMetric::new("peer_unreachable", help, true).label("peer", node.0).label("cause", cause),
+            );
+        }
+        for dates in self.secure.credentials.certificates() {
+            let help = "When the certificate of that port expires.";
+            let port = if dates.audience == Audience::Peers { "peers" } else { "clients" };
+            gauges.push(
+                NodeMetric::new("certificate_expiry_timestamp_seconds", help, dates.not_after)
+                    .label("port", port),
+            );
+        }
         gauges
     }
 

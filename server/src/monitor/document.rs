@@ -14,7 +14,7 @@ use serde_json::json;
 impl Monitor {
     /// Returns the reply to `SEEDFAST JSON`.
     pub(super) fn document(&self) -> Result<String, String> {
-        if let Some(why) = self.guard.obstacle() {
+        if let Some(why) = self.host.guard.obstacle() {
             return Err([vec![why], self.warnings()].concat().join("; "));
         }
         let Monitor { replicas, identity, .. } = self;
@@ -40,7 +40,8 @@ impl Monitor {
     }
 
     fn group(&self, shared: &SharedReplica, GroupSlots { id, slots }: GroupSlots) -> Option<GroupDocument> {
-        let Monitor { runtime, mesh, identity, roster, .. } = self;
+        let Monitor { host, identity, roster, .. } = self;
+        let (runtime, mesh) = (host.runtime(), &host.mesh);
         let (replica, status, members) = (shared.get(), shared.status()?, shared.members()?);
         let member = |node: NodeId| {
             let (found, is_voter) = (roster.find(&members, node), members.voters.contains(node));

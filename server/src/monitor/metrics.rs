@@ -1,7 +1,7 @@
-//! The metrics of the groups, of the transport and of the ring.
+//! The metrics of the groups, of RDMA and of the ring.
 
 use super::alarms::ALARMS;
-use super::{Monitor, capacity, transport_counters};
+use super::{Monitor, capacity};
 use crate::machine::of_store;
 use seedfast_core::MetricWriter;
 use seedfast_core::machine::BoxedMachine;
@@ -71,23 +71,13 @@ impl Monitor {
                 alarms.sample(&labels, u8::from(check(replica).is_some()));
             }
         }
-        for gauges in self.diagnostics.gauges().chunk_by(|one, other| one.name == other.name) {
-            let mut metric = begin(text, gauges[0].name, gauges[0].help);
-            for gauge in gauges {
-                metric.sample(&gauge.labels, gauge.value);
-            }
-        }
         let mut metric = |name: &str, help: &str, value: u64| begin(text, name, help).sample(&[], value);
         metric(
-            "peers_connected",
-            "Peers whose stream to this node is open.",
-            self.mesh.connected_peers().len() as u64,
+            "rdma_connections",
+            "Open connections over RDMA.",
+            self.host.runtime().rdma_counts().connections,
         );
-        for (name, help, value) in transport_counters(&self.mesh.counts()) {
-            metric(&[name, "_total"].concat(), help, value);
-        }
-        metric("rdma_connections", "Open connections over RDMA.", self.runtime.rdma_counts().connections);
-        let ring = self.runtime.counts();
+        let ring = self.host.runtime().counts();
         metric("ring_enters_total", "System calls that hand requests to the kernel and wait.", ring.enters);
         metric("ring_requests_total", "Requests handed to the kernel.", ring.submissions);
     }

@@ -16,7 +16,7 @@ pub(super) use seedfast_node::listeners::LoggedRefusals;
 impl Monitor {
     /// Logs the last refusal if there was a new one.
     pub(super) fn log_refusal(&self, logged: &mut LoggedRefusals) {
-        let (counts, now) = (self.mesh.counts(), self.runtime.now().monotonic);
+        let (counts, now) = (self.host.mesh.counts(), self.host.runtime().now().monotonic);
         if let Some(why) = logged.next(&counts, now, |why| !self.is_expected(why)) {
             warn!(times = counts.refused, "a connection of a peer was refused: {}", self.explain(why));
         }
@@ -36,7 +36,7 @@ impl Monitor {
 
     /// Returns the cause of a refusal and the next step.
     pub(super) fn explain(&self, why: Refused) -> String {
-        let advice = self.advice(self.mesh.connected_peers().with(self.identity.node));
+        let advice = self.advice(self.host.mesh.connected_peers().with(self.identity.node));
         match why {
             Refused::PeerReformatted { node, .. } if self.removed().contains(node) => {
                 format!("replica {} was removed, and its data directory was formatted again: stop it", node.0)
@@ -79,15 +79,16 @@ impl Monitor {
             replica.leader() == Some(self.identity.node)
                 && replica.members().is_some_and(|members| members.epoch == 0)
         };
-        self.mesh.reformatted().is_some()
-            || (self.mesh.is_removed() && (self.is_forming() || self.replicas.iter().any(founds)))
+        self.host.mesh.reformatted().is_some()
+            || (self.host.mesh.is_removed() && (self.is_forming() || self.replicas.iter().any(founds)))
     }
 
     /// Returns the error with which a [disowned](Self::is_disowned) replica exits.
     pub(crate) fn disowned(&self, data: &Path) -> ExitError {
-        let (data, me, objectors) = (data.display().to_string(), self.identity.node, self.mesh.objectors());
+        let (data, me, objectors) =
+            (data.display().to_string(), self.identity.node, self.host.mesh.objectors());
         let advice = self.advice(objectors);
-        if self.mesh.is_removed() {
+        if self.host.mesh.is_removed() {
             return ExitError::usage(format!(
                 "{data} was formatted again for replica {}, which was removed from a cluster that still runs, and would \
                  serve an empty store beside it: remove the directory, and join that cluster with `{}`, or format a new \

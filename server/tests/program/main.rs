@@ -11,6 +11,7 @@ mod identity;
 mod launcher;
 mod local;
 mod members;
+mod metrics;
 #[cfg(target_os = "linux")]
 mod names;
 mod native;

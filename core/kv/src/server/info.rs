@@ -131,22 +131,20 @@ pub fn status(service: &RespService) -> String {
     text
 }
 
-/// Returns the text of `/metrics` in Prometheus's format.
+/// Returns the store's part of `/metrics`, in Prometheus's format.
 pub fn metrics(service: &RespService) -> String {
     let mut text = String::new();
     for (counter, name, help) in COUNTERS {
         let name = ["seedfast_", name, "_total"].concat();
         MetricWriter::begin(&mut text, &name, "counter", help).sample(&[], service.count(*counter));
     }
-    let gauges = [
-        ("seedfast_connected_clients", "Clients connected now.", service.connected() as u64),
-        ("seedfast_uptime_seconds", "Seconds since the start of this node.", service.uptime()),
-        ("seedfast_leads", "Whether this node considers itself the leader.", service.leads().into()),
-        ("seedfast_ready", "Whether clients should be sent here.", service.ready().is_ok().into()),
-    ];
-    for (name, help, value) in gauges {
-        MetricWriter::begin(&mut text, name, "gauge", help).sample(&[], value);
-    }
+    MetricWriter::begin(
+        &mut text,
+        "seedfast_leads",
+        "gauge",
+        "Whether this node considers itself the leader.",
+    )
+    .sample(&[], u8::from(service.leads()));
     service.each_metric(&mut text);
     text
 }

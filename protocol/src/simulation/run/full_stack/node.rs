@@ -115,7 +115,8 @@ async fn serve(
     let guard = intruders
         .zip(screened)
         .map(|(plan, own)| plan.attach(&runtime, &endpoint, &roster, protocol.nodes.clone(), own));
-    stack::join(&runtime, &endpoint, roster.members().without(node)).await;
+    seedfast_runtime::report_queues(&endpoint);
+    stack::await_peers(&runtime, &endpoint.watch(), roster.members().without(node)).await;
 
     if !protocol.nodes.inner.borrow().parks_requests {
         disable_parking(&front_end.clients);

@@ -1,4 +1,4 @@
-//! Counts the starts of a node in the name of an empty file of its data directory, `incarnation-N`.
+//! Counts the starts of a protocol's node in the name of an empty file of its data directory, `incarnation-N`.
 //!
 //! Renaming is atomic and needs no free block, so a node also starts on a full file system.
 
@@ -10,18 +10,20 @@ use std::path::Path;
 
 const PREFIX: &str = "incarnation-";
 /// The file of a node that has never started.
-pub(super) const UNUSED: &str = "incarnation-0";
+pub const UNUSED: &str = "incarnation-0";
 
-pub(super) fn create(file: &Path) -> io::Result<()> {
+/// Creates the file with such a name durably.
+pub fn create(file: &Path) -> io::Result<()> {
     File::options().write(true).create_new(true).mode(0o600).open(file)?.sync_all()
 }
 
-pub(super) fn name(number: u32) -> String {
+/// Returns the name of the file with this number.
+pub fn name(number: u32) -> String {
     format!("{PREFIX}{number}")
 }
 
 /// Returns the numbers of the files. Copying a directory over an earlier copy leaves several.
-pub(super) fn numbers(data: &Path) -> io::Result<Vec<u32>> {
+pub fn numbers(data: &Path) -> io::Result<Vec<u32>> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(data)? {
         let name = entry?.file_name();
@@ -30,17 +32,18 @@ pub(super) fn numbers(data: &Path) -> io::Result<Vec<u32>> {
     Ok(numbers)
 }
 
-pub(super) fn last(data: &Path) -> io::Result<Option<u32>> {
+/// Returns the number of the latest start.
+pub fn last(data: &Path) -> io::Result<Option<u32>> {
     Ok(numbers(data)?.into_iter().max())
 }
 
 /// Whether no protocol has ever run on this directory.
-pub(super) fn is_unused(data: &Path) -> bool {
+pub fn is_unused(data: &Path) -> bool {
     last(data).is_ok_and(|last| last == Some(0))
 }
 
 /// Durably counts a start, and returns its number. The caller holds the lock of the journal.
-pub(super) fn next(data: &Path) -> io::Result<Incarnation> {
+pub(crate) fn next(data: &Path) -> io::Result<Incarnation> {
     let last = last(data)?;
     let file = |number: u32| data.join(name(number));
     // A directory of 0.1.5 has no file, and all of its starts had the number 1.
