@@ -142,7 +142,8 @@ impl<S> Protocol<S> {
 
     /// Starts a node on a thread of its own, as `serve` does, and blocks until it listens and has had its first turn.
     /// A founder of a new cluster has that turn only once all founders have met, and the call does not wait for absent ones.
-    /// It waits for up to a minute for each of its own addresses that does not resolve yet, or is not there yet.
+    /// It waits for up to a minute for each of its own addresses that does not resolve yet, or is not there yet, and as long
+    /// for credentials that are missing or outside their dates.
     /// It leaves the arguments, signals, panic hook, allocator, limits and `tracing` subscriber of the process alone.
     ///
     /// # Errors

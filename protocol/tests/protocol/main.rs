@@ -17,6 +17,8 @@ mod identity;
 mod incidents;
 #[cfg(feature = "serve")]
 mod json_log;
+#[cfg(feature = "serve")]
+mod late_credentials;
 #[cfg(all(feature = "serve", feature = "recordings"))]
 mod libraries;
 #[cfg(feature = "tokio")]

@@ -59,8 +59,11 @@ fn a_missing_file_allows_a_stop_only_if_a_launcher_supplies_it() {
             wait_until_has(&address, "/stoppable", "200 stoppable");
         }
         drop(node);
-        let code = if flag.is_empty() { 2 } else { 3 };
-        site.start_build("beacon", &format!("serve --id 0 {flags}")).ends(code, "passwords cannot be read");
+        let node = site.start_build("beacon", &format!("serve --id 0 {flags}"));
+        match flag {
+            "" => node.prints("keeps trying: passwords cannot be read"),
+            _ => node.ends(3, "passwords cannot be read"),
+        };
     }
 }
 
@@ -108,8 +111,8 @@ fn only_the_certificates_on_the_path_of_a_chain_expire() {
     wait_until_has(&address, "/stoppable", "peers would refuse chain");
     drop(node);
     let serve = || site.start_build("beacon", &format!("serve --id 0 {flags}"));
-    serve().ends(2, "peers would refuse chain");
+    assert!(serve().prints("keeps trying: peers would refuse chain").contains("expired"));
     // The clock of a machine that has just booted may be behind.
     write_chain(&[leaf(now + DAY), middle(far)]);
-    serve().ends(3, "peers would refuse chain");
+    assert!(serve().prints("keeps trying: peers would refuse chain").contains("not valid yet"));
 }

@@ -4,6 +4,7 @@ use crate::backend::BackendOptions;
 use crate::cluster::{ClusterMember, HostPort};
 use crate::diagnostics::{BoundPort, NodeDiagnostics};
 use crate::exit_error::ExitError;
+use crate::file_writer::FileWriter;
 use crate::host::NodeService;
 use crate::listeners::{RESERVED, Visit, accept_all, listen_when_possible};
 use crate::log::LogOptions;
@@ -29,10 +30,11 @@ use tracing::info;
 
 /// Maximum duration of an HTTP request for monitoring.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time for which the node of an application waits for an address. Its caller has no handle yet to stop it with.
+/// Maximum time for which the node of an application waits for an address, or for its credentials. Its caller has no
+/// handle yet to stop it with.
 const EMBEDDED_PATIENCE: Duration = Duration::from_secs(60);
 /// The time after which a node that does not listen yet begins to handle requests for its shutdown.
-const USUAL_LISTEN_TIME: Duration = Duration::from_millis(200);
+const USUAL_STEP_TIME: Duration = Duration::from_millis(200);
 
 // The flags that every `serve` has. A doc comment here could replace the description of the command.
 #[derive(clap::Args, Clone)]
@@ -110,19 +112,38 @@ pub(crate) fn tune_process(owner: &ProcessOwner) {
     }
 }
 
+/// Runs a step of the start that may wait, and abandons it once the shutdown is `requested`.
+async fn unless_stopped<T>(
+    runtime: &RealRuntime,
+    requested: impl Future<Output = ()>,
+    step: impl Future<Output = Result<T, ExitError>>,
+) -> Result<T, ExitError> {
+    let stopped = async {
+        // Until then signals keep their default action, which also ends a start that hangs later, on its disk.
+        runtime.sleep(runtime.now().monotonic + USUAL_STEP_TIME).await;
+        requested.await;
+    };
+    match race(runtime, step, stopped).await {
+        Either::First(done) => done,
+        Either::Second(()) => Err(ExitError::stopped()),
+    }
+}
+
 impl ServerAssembly {
-    /// Loads the credentials.
+    /// Loads the credentials as soon as they can be used, unless the shutdown is requested first.
     pub(crate) async fn new(
         real: RealRuntime,
+        files: &FileWriter,
         flags: ServerFlags,
         owner: ProcessOwner,
     ) -> Result<Self, ExitError> {
-        let (requested, patience): (Pin<Box<dyn Future<Output = ()>>>, _) = match owner {
+        let (mut requested, patience): (Pin<Box<dyn Future<Output = ()>>>, _) = match owner {
             ProcessOwner::Server => (Box::pin(shutdown::requested(real.clone(), flags.with_parent)), None),
             ProcessOwner::Application(requested) => (requested, Some(EMBEDDED_PATIENCE)),
         };
-        let credentials = flags.security.watch()?;
         let rdma = flags.rdma.available()?;
+        let loading = flags.security.load_when_possible(&real, files, patience);
+        let credentials = unless_stopped(&real, &mut requested, loading).await?;
         Ok(ServerAssembly {
             gate: ClientGate::start(&real, &credentials),
             secure: SecureRuntime { real, credentials, rdma, observations: None },
@@ -142,17 +163,9 @@ impl ServerAssembly {
         address: &str,
         open: impl FnMut() -> F,
     ) -> Result<T, ExitError> {
-        let (runtime, requested) = (&self.secure.real, &mut self.requested);
-        let stopped = async {
-            // Until then signals keep their default action, which also ends a start that hangs later, on its disk.
-            runtime.sleep(runtime.now().monotonic + USUAL_LISTEN_TIME).await;
-            requested.await;
-        };
-        match race(runtime, listen_when_possible(runtime, whom, address, self.patience, open), stopped).await
-        {
-            Either::First(opened) => opened,
-            Either::Second(()) => Err(ExitError::stopped()),
-        }
+        let runtime = &self.secure.real;
+        let opening = listen_when_possible(runtime, whom, address, self.patience, open);
+        unless_stopped(runtime, &mut self.requested, opening).await
     }
 
     async fn listen_for(

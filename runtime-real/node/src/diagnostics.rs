@@ -24,7 +24,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 /// The time without any frame after which a peer counts as not responding. It is longer than the pauses of a busy machine.
 pub const LONGEST_SILENCE: Duration = Duration::from_secs(2);
-/// The time in seconds that a shutdown may take, for which the peers' certificate has to remain valid.
+/// The time in seconds that a shutdown may take, for which the certificates have to remain valid.
 const RESTART_SECONDS: u64 = 5;
 /// The cause of which each server logs its own explanation.
 const REFUSED_GREETING: &str = "greeting";
@@ -163,16 +163,12 @@ impl NodeDiagnostics {
             return Err(obstacle);
         }
         let restarted = unix_seconds() + RESTART_SECONDS;
-        let certificates = self.secure.credentials.certificates();
-        match certificates.iter().find(|dates| dates.audience == Audience::Peers) {
-            Some(dates)
-                if dates.not_after < restarted && !self.secure.credentials.is_missing(&dates.file) =>
-            {
-                let file = one_line(&dates.file.to_string_lossy());
-                Err(format!("a restart would fail: replace the expired certificate {file}"))
-            }
-            _ => Ok(()),
-        }
+        let credentials = &self.secure.credentials;
+        let certificates = credentials.certificates();
+        let mut present = certificates.iter().filter(|dates| !credentials.is_missing(&dates.file));
+        present
+            .try_for_each(|dates| dates.check_start(restarted))
+            .map_err(|why| format!("a restart would fail: {why}"))
     }
 
     /// Returns the samples, of which those with one name are adjacent.

@@ -96,6 +96,10 @@ impl ExitError {
         ExitError::new(5, sentence)
     }
 
+    pub(crate) fn is_transient(&self) -> bool {
+        self.is_transient
+    }
+
     pub(crate) fn is_stop(&self) -> bool {
         self.code == 0
     }

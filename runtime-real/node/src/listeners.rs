@@ -14,15 +14,15 @@ pub use seedfast_runtime::{resident_limits, transport_counters};
 /// Maximum time to wait for a resource in use, then the interval between attempts.
 const RELEASE: Duration = Duration::from_secs(2);
 const GLANCE: Duration = Duration::from_millis(10);
-/// Delay before the next attempt to listen at an address that is not there yet.
-const LISTEN_RETRY_DELAY: Duration = Duration::from_millis(250);
+/// Delay before the next attempt to use an address or a credential that is not there yet.
+pub(crate) const BOOT_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Delay before the next accept after a failed one.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Number of file descriptors that clients leave free, so that this replica can always reconnect to its peers and
 /// respond to monitoring.
 pub const RESERVED: u64 = 64;
-/// Minimum interval between two warnings that an address is missing, or that file descriptors are.
-const WARNINGS: Duration = Duration::from_secs(10);
+/// Minimum interval between two warnings that an address, a credential or file descriptors are missing.
+pub(crate) const WARNINGS: Duration = Duration::from_secs(10);
 
 /// The task of one connection.
 pub type Visit = Pin<Box<dyn Future<Output = ()>>>;
@@ -40,7 +40,7 @@ pub(crate) async fn listen_when_possible<T, F: Future<Output = Result<T, Error>>
     mut open: impl FnMut() -> F,
 ) -> Result<T, ExitError> {
     let began = runtime.now().monotonic;
-    let mut next_warning = began + LISTEN_RETRY_DELAY.times(2);
+    let mut next_warning = began + BOOT_RETRY_DELAY.times(2);
     let failure = format!("cannot listen for {whom} at {address}");
     loop {
         let cause = match retry_while_in_use(runtime, &mut open).await {
@@ -69,7 +69,7 @@ pub(crate) async fn listen_when_possible<T, F: Future<Output = Result<T, Error>>
             next_warning = now + WARNINGS;
             warn!("{failure} yet, and keeps trying: {cause}");
         }
-        runtime.sleep(now + LISTEN_RETRY_DELAY).await;
+        runtime.sleep(now + BOOT_RETRY_DELAY).await;
     }
 }
 

@@ -17,7 +17,7 @@ pub(crate) use passwords::PasswordFile;
 pub use passwords::read_passwords;
 #[cfg(feature = "tls")]
 pub(crate) use pem::{parse_authorities, parse_certificates, parse_key};
-pub(crate) use text::CredentialFile;
+pub(crate) use text::{CredentialError, CredentialFault, CredentialFile};
 #[cfg(feature = "tls")]
 pub use {
     pem::{read_authorities, read_certificates},

@@ -1,12 +1,10 @@
 //! Reads certificates and private keys from PEM files.
 
-use super::text::{CredentialFile, to_utf8, trim};
+use super::text::{CredentialFile, PEM_BEGIN, to_utf8, trim};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::path::Path;
-
-const BEGIN: &str = "-----BEGIN ";
 
 /// The lines from one `BEGIN` line up to the next, without what editors add.
 struct PemSection {
@@ -21,10 +19,10 @@ fn sections(bytes: &[u8]) -> Vec<PemSection> {
     let mut all: Vec<PemSection> = Vec::new();
     for (text, line) in text.split(['\n', '\r']).map(trim).zip(1..) {
         // `cat` puts two markers on one line if the first file has no final newline.
-        let joined = text.find(BEGIN).filter(|_| text.starts_with("-----END "));
+        let joined = text.find(PEM_BEGIN).filter(|_| text.starts_with("-----END "));
         let (first, second) = text.split_at(joined.unwrap_or(text.len()));
         for part in [trim(first), second].into_iter().filter(|part| !part.is_empty()) {
-            if part.starts_with(BEGIN) {
+            if part.starts_with(PEM_BEGIN) {
                 all.push(PemSection { line, text: String::new() });
             }
             all.last_mut().into_iter().for_each(|section| section.text.extend([part, "\n"]));

@@ -35,7 +35,7 @@ pub(super) async fn open<P: ServerProgram>(
     files.run(move || directory::sync(&synced)).await?;
     // The lock precedes every long wait, so that the directory remains the one whose identity was checked.
     let mut devices = vec![directory::open_journal(&runtime, layout.media, data).await?];
-    let mut assembly = ServerAssembly::new(runtime.clone(), flags.clone(), owner).await?;
+    let mut assembly = ServerAssembly::new(runtime.clone(), &files, flags.clone(), owner).await?;
     assembly.secure.observations = layout.observations.clone();
     check_persistence(layout, &files).await?;
     let StoredNode { journal, transport_id, mut record, file } =

@@ -1,7 +1,9 @@
 //! When a node's certificates expire. `rustls` checks their dates, but does not return them.
 
 use super::Audience;
+use crate::access::{CredentialError, CredentialFault};
 use seedfast_boundary::one_line;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 #[cfg(feature = "tls")]
 use {rustls::pki_types::CertificateDer, std::path::Path};
@@ -19,9 +21,25 @@ pub(crate) struct CertificateDates {
     pub(crate) file: PathBuf,
     pub(crate) not_before: u64,
     pub(crate) not_after: u64,
+    /// The times at which a node may start with the chain.
+    starts: RangeInclusive<u64>,
 }
 
 impl CertificateDates {
+    /// Checks that a node may start at this time.
+    pub(crate) fn check_start(&self, now: u64) -> Result<(), CredentialError> {
+        let file = one_line(&self.file.to_string_lossy());
+        if now < *self.starts.start() {
+            Err(CredentialFault::NotYetValid
+                .because(format!("the certificate {file} is not valid yet: check the clock")))
+        } else if now > *self.starts.end() {
+            Err(CredentialFault::Expired
+                .because(format!("replace the expired certificate {file}, or check the clock")))
+        } else {
+            Ok(())
+        }
+    }
+
     /// Returns what an operator has to do, if the certificate has expired or will soon.
     pub(crate) fn warning(&self, now: u64) -> Option<String> {
         let notice = (self.not_after.saturating_sub(self.not_before) / LAST_PART).min(MAX_NOTICE);
@@ -69,7 +87,7 @@ impl<'a> CertificateFields<'a> {
 
     pub(super) fn dates(self, audience: Audience, file: &Path) -> CertificateDates {
         let CertificateFields { not_before, not_after, .. } = self;
-        CertificateDates { audience, file: file.to_owned(), not_before, not_after }
+        CertificateDates { audience, file: file.to_owned(), not_before, not_after, starts: 0..=not_after }
     }
 }
 
@@ -86,10 +104,19 @@ pub(super) fn first_refused<'a>(
     unexpired.filter(|fields| !is_valid_at(fields.not_after + 1)).min_by_key(|fields| fields.not_after)
 }
 
+/// Returns the dates of a chain for clients. Only the node's own certificate decides about a start, because a client may
+/// need none of the others.
+#[cfg(feature = "tls")]
+pub(super) fn client_dates(chain: &[CertificateDer<'_>], file: &Path) -> Option<CertificateDates> {
+    let own = CertificateFields::parse(&chain[0])?;
+    let dates = first_to_expire(chain)?.dates(Audience::Clients, file);
+    Some(CertificateDates { starts: own.not_before..=own.not_after, ..dates })
+}
+
 /// Returns the first certificate to expire on the path of a chain for clients. Only they have its authority, so this follows
 /// the names of the issuers, and takes the latest certificate of each. A client uses its own copy of the root.
 #[cfg(feature = "tls")]
-pub(super) fn first_to_expire<'a>(chain: &'a [CertificateDer<'_>]) -> Option<CertificateFields<'a>> {
+fn first_to_expire<'a>(chain: &'a [CertificateDer<'_>]) -> Option<CertificateFields<'a>> {
     let issuer_of = |issued: &CertificateFields<'a>| {
         let others = chain[1..].iter().filter_map(CertificateFields::parse);
         let issuers = others.filter(|other| other.subject == issued.issuer);

@@ -2,6 +2,7 @@
 //!
 //! `stream` puts TLS around a stream, and `runtime` around all streams of a runtime, so that neither the transport
 //! nor the connections of clients depend on it. `gate` checks the passwords of clients, and `guesses` slows wrong ones.
+//! `waiting` decides which files a start waits for.
 
 mod expiry;
 mod flags;
@@ -13,8 +14,9 @@ mod secret;
 mod stream;
 #[cfg(feature = "tls")]
 mod tls;
+mod waiting;
 
-use crate::access::{CredentialFile, PasswordFile, check_tls_feature};
+use crate::access::{CredentialError, CredentialFault, CredentialFile, PasswordFile, check_tls_feature};
 use crate::exit_error::ExitError;
 use clap::Args;
 use expiry::CertificateDates;
@@ -38,7 +40,7 @@ const RELOAD: Duration = Duration::from_secs(1);
 const CHECKS_OF_CUT_FILE: u32 = 10;
 
 /// The result of reading each file of the options.
-type FilesAsRead = BTreeMap<PathBuf, Result<CredentialFile, ExitError>>;
+type FilesAsRead = BTreeMap<PathBuf, Result<CredentialFile, CredentialError>>;
 
 /// The files with certificates, keys and passwords.
 #[derive(Args, Clone)]
@@ -129,17 +131,9 @@ impl Secrets {
 pub struct Credentials(Arc<Mutex<Secrets>>);
 
 impl SecurityOptions {
-    /// Reads the files, and from then on again whenever they change.
-    ///
-    /// # Errors
-    /// A file cannot be used.
-    pub fn watch(&self) -> Result<Credentials, ExitError> {
-        let (options, mut loaded) = (self.clone(), self.contents());
-        // The launcher writes the file again for the next start.
-        let is_awaited = self.credentials_from_launcher && !self.missing().is_empty();
-        let secrets = self.load(&loaded);
-        let secrets =
-            secrets.map_err(|why| if is_awaited { ExitError::transient(why.to_string()) } else { why })?;
+    /// Begins with `secrets`, which are those of `loaded`, and reads the files again whenever they change.
+    fn watch(&self, mut loaded: FilesAsRead, secrets: Secrets) -> Result<Credentials, ExitError> {
+        let options = self.clone();
         let credentials = Credentials(Arc::new(Mutex::new(secrets)));
         credentials.current().log_warnings();
         let (shared, has_files) = (Arc::downgrade(&credentials.0), !loaded.is_empty());
@@ -245,8 +239,9 @@ impl SecurityOptions {
         self.paths().filter(|path| matches!(path.try_exists(), Ok(false))).cloned().collect()
     }
 
-    fn load(&self, files: &FilesAsRead) -> Result<Secrets, ExitError> {
-        check_tls_feature(self.peer_ca.is_some() || self.tls_cert.is_some()).map_err(ExitError::usage)?;
+    fn load(&self, files: &FilesAsRead) -> Result<Secrets, CredentialError> {
+        check_tls_feature(self.peer_ca.is_some() || self.tls_cert.is_some())
+            .map_err(|why| CredentialFault::Invalid.because(why))?;
         let parse_passwords = |path| parse_file(files, path, PasswordFile::parse);
         let passwords = self.password_file.as_deref().map(parse_passwords).transpose()?;
         let admin_passwords = self.admin_password_file.as_deref().map(parse_passwords).transpose()?;
@@ -322,8 +317,12 @@ fn parse_file<T>(
     files: &FilesAsRead,
     path: &Path,
     parse: fn(&CredentialFile) -> Result<T, String>,
-) -> Result<T, ExitError> {
-    parse(files[path].as_ref().map_err(ExitError::clone)?).map_err(ExitError::usage)
+) -> Result<T, CredentialError> {
+    let file = files[path].as_ref().map_err(CredentialError::clone)?;
+    parse(file).map_err(|why| match file.is_unfinished() {
+        true => CredentialFault::Incomplete.because(why),
+        false => CredentialFault::Invalid.because(why),
+    })
 }
 
 /// Whether a file that ended with a line break no longer does.

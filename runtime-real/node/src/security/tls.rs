@@ -1,10 +1,12 @@
 //! The certificates of a node, and TLS on one of its streams.
 
-use super::expiry::{CertificateDates, first_refused, first_to_expire};
+use super::expiry::{CertificateDates, client_dates, first_refused};
 use super::stream::failed;
 use super::{Audience, FilesAsRead, SecurityOptions, parse_file};
-use crate::access::{client_of, parse_authorities, parse_certificates, parse_key, provider, trusting};
-use crate::exit_error::ExitError;
+use crate::access::{
+    CredentialError, CredentialFault, client_of, parse_authorities, parse_certificates, parse_key, provider,
+    trusting,
+};
 use rustls::client::Resumption;
 use rustls::pki_types::UnixTime;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -50,22 +52,15 @@ impl SecurityOptions {
     pub(super) fn load_tls(
         &self,
         files: &FilesAsRead,
-    ) -> Result<(TlsConfigs, Vec<CertificateDates>), ExitError> {
+    ) -> Result<(TlsConfigs, Vec<CertificateDates>), CredentialError> {
         let mut configs = TlsConfigs::default();
         let mut dates = Vec::new();
         let unusable = |certificate: &Path, why| {
-            ExitError::usage(format!(
+            CredentialFault::Mismatch.because(format!(
                 "{} cannot be used with its key ({why}): check both files",
                 certificate.display()
             ))
         };
-        if let (Some(certificate), Some(key)) = (&self.tls_cert, &self.tls_key) {
-            let chain = parse_file(files, certificate, parse_certificates)?;
-            let key = parse_file(files, key, parse_key)?;
-            dates.extend(first_to_expire(&chain).map(|first| first.dates(Audience::Clients, certificate)));
-            let server = server_builder().with_no_client_auth().with_single_cert(chain, key);
-            configs.from_clients = Some(Arc::new(server.map_err(|why| unusable(certificate, why))?));
-        }
         if let (Some(authorities), Some(certificate), Some(key)) =
             (&self.peer_ca, &self.peer_cert, &self.peer_key)
         {
@@ -74,7 +69,7 @@ impl SecurityOptions {
             let key = parse_file(files, key, parse_key)?;
             let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone().into(), provider())
                 .build()
-                .map_err(|why| ExitError::usage(why.to_string()))?;
+                .map_err(|why| CredentialFault::Invalid.because(why.to_string()))?;
             let verify = |seconds| {
                 let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
                 verifier.verify_client_cert(&chain[0], &chain[1..], time)
@@ -95,20 +90,29 @@ impl SecurityOptions {
                 (Arc::new(NoServerSessionStorage {}), Resumption::disabled());
             (configs.from_peers, configs.to_peers) = (Some(Arc::new(server)), Some(Arc::new(client)));
         }
+        if let (Some(certificate), Some(key)) = (&self.tls_cert, &self.tls_key) {
+            let chain = parse_file(files, certificate, parse_certificates)?;
+            let key = parse_file(files, key, parse_key)?;
+            dates.extend(client_dates(&chain, certificate));
+            let server = server_builder().with_no_client_auth().with_single_cert(chain, key);
+            configs.from_clients = Some(Arc::new(server.map_err(|why| unusable(certificate, why))?));
+        }
         Ok((configs, dates))
     }
 }
 
-fn refusal(certificate: &Path, why: &rustls::Error) -> ExitError {
-    let sentence =
-        format!("peers would refuse {} ({why}): check its dates and its authority", certificate.display());
-    match why {
-        // At boot, the clock may not have been set yet.
-        rustls::Error::InvalidCertificate(
-            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
-        ) => ExitError::transient(sentence),
-        _ => ExitError::usage(sentence),
-    }
+fn refusal(certificate: &Path, why: &rustls::Error) -> CredentialError {
+    use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
+    let (fault, advice) = match why {
+        rustls::Error::InvalidCertificate(NotValidYet | NotValidYetContext { .. }) => {
+            (CredentialFault::NotYetValid, "check the clock")
+        }
+        rustls::Error::InvalidCertificate(Expired | ExpiredContext { .. }) => {
+            (CredentialFault::Expired, "renew it, or check the clock")
+        }
+        _ => (CredentialFault::Mismatch, "check it and its authority"),
+    };
+    fault.because(format!("peers would refuse {} ({why}): {advice}", certificate.display()))
 }
 
 fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {

@@ -1,6 +1,7 @@
 //! Certificates and passwords on real processes.
 
 mod deploy;
+mod late;
 mod passwords;
 mod saved_files;
 
