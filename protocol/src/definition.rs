@@ -1,5 +1,6 @@
 //! What the simulator, the server and the replay of a recording all need of a protocol: its nodes and its settings.
 
+use crate::crash_limit::CrashLimit;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, Instant, NodeId, Now, Outbox, PeerSet, Process};
 use seedfast_typed::{
@@ -234,6 +235,7 @@ pub(crate) struct ProtocolDefinition {
     pub(crate) changes_members: bool,
     pub(crate) recovers_lost_data: bool,
     pub(crate) founds_again: bool,
+    pub(crate) crash_limit: CrashLimit,
     #[cfg_attr(not(any(feature = "sim", feature = "serve")), allow(dead_code))]
     pub(crate) allows_caught_panics: bool,
     pub(crate) allows_unready_members: bool,
@@ -241,6 +243,8 @@ pub(crate) struct ProtocolDefinition {
     pub(crate) nesting: Nesting,
     #[cfg(feature = "sim")]
     pub(crate) intruders: Option<crate::simulation::IntruderPlan>,
+    #[cfg(feature = "sim")]
+    pub(crate) backups: Option<Arc<crate::simulation::__private::BackupCounts>>,
 }
 
 impl ProtocolDefinition {

@@ -4,6 +4,7 @@
 //!
 //! The items of [`simulation`](crate::simulation), and those for faults, judges and scenarios, need the feature `sim`.
 
+pub use crate::crash_limit::NodeLimit;
 pub use crate::{LogError, LogEvent, NoClients, NodeConfig, NodeOrigin, Protocol, TypedLog};
 pub use seedfast_boundary::wal::{Wal, WalError, WalEvent};
 pub use seedfast_boundary::{Buffer, BufferMut, Now, Outbox, Process};
@@ -21,7 +22,7 @@ pub use {
         ClientWorkload, ClusterState, CostBudget, DirectedCluster, ObservedEvent, Operator, ProcessCluster,
         ProcessSetup, ReferenceModel, RequestDraw, RequestId, Returned, StateJudge, TxnStep,
     },
-    seedfast_harness::assumptions::{LastingFault, NodeLimit},
+    seedfast_harness::assumptions::LastingFault,
     seedfast_harness::checkers::ConsistencyModel,
     seedfast_harness::judges::{Judged, KeyScope, LineRule, LineSelector, LogLine, RunLog},
     seedfast_harness::rules::{FaultRole, FaultRule, FaultShape},

@@ -1,5 +1,6 @@
 //! The builder with which a program describes its protocol.
 
+use crate::crash_limit::CrashLimit;
 use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
@@ -102,12 +103,15 @@ impl<S: TypedService> Protocol<S> {
             changes_members: false,
             recovers_lost_data: false,
             founds_again: false,
+            crash_limit: CrashLimit::default(),
             allows_caught_panics: false,
             allows_unready_members: false,
             messaging: Messaging::default(),
             nesting: Nesting::Ordinary,
             #[cfg(feature = "sim")]
             intruders: None,
+            #[cfg(feature = "sim")]
+            backups: None,
         };
         Protocol {
             definition,

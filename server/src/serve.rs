@@ -213,6 +213,7 @@ impl ReplicaProgram {
             me: self.me.clone(),
             nodes: self.given.clone(),
             client_ports,
+            admin_port: None,
             observations: options.observations.as_deref().map(file_sink).transpose()?,
             numbers_incarnations: false,
             refuse_input: Some(refuse_input),
@@ -261,6 +262,7 @@ impl ServerProgram for ReplicaProgram {
     type Service = ReplicaService;
     type Process = Groups<RecordedReplica>;
     type Tap = JournalPositions;
+    type Device = RealDevice;
 
     async fn load(
         &self,
@@ -337,6 +339,10 @@ impl ServerProgram for ReplicaProgram {
             tap: JournalPositions { guard: host.guard.clone(), replicas },
             clients,
         })
+    }
+
+    fn wrap_device(_: &ReplicaService, device: RealDevice) -> RealDevice {
+        device
     }
 
     fn announce(&mut self, service: &Rc<ReplicaService>, _: BoundAddresses) {

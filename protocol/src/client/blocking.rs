@@ -204,7 +204,7 @@ impl ClientSocket for BlockingStream {
 }
 
 /// Runs a future that uses only blocking sockets.
-pub(super) fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => value,
         Poll::Pending => unreachable!("a blocking socket is never pending"),

@@ -28,6 +28,8 @@ pub(crate) struct NodeDialer<T> {
     pub(super) runtime: T,
     pub(crate) protocol: String,
     pub(crate) access: Access,
+    /// Whether it also uses the nodes that serve no clients, as `backup` does.
+    pub(crate) uses_admin_ports: bool,
     pub(super) budget: Arc<ConnectionBudget>,
 }
 
@@ -72,7 +74,13 @@ impl From<io::Error> for ConnectFailure {
 
 impl<T: ClientRuntime> NodeDialer<T> {
     pub(crate) fn new(runtime: T, protocol: &str, access: Access) -> Self {
-        NodeDialer { runtime, protocol: protocol.to_owned(), access, budget: Arc::default() }
+        NodeDialer {
+            runtime,
+            protocol: protocol.to_owned(),
+            access,
+            uses_admin_ports: false,
+            budget: Arc::default(),
+        }
     }
 
     /// Connects, checks the greeting, sends the password if the node needs one, and asks for its introduction.
@@ -130,12 +138,15 @@ impl<T: ClientRuntime> NodeDialer<T> {
             sequence: 0,
             last_used: self.runtime.now(),
         };
-        let bytes = connection.read_exactly(deadline).await.map_err(|error| match error.into() {
+        let mut bytes = connection.read_exactly(deadline).await.map_err(|error| match error.into() {
             ConnectFailure::Unreachable(why) => ConnectFailure::Unreachable(format!(
                 "no greeting ({why}): check the port, and whether it needs TLS"
             )),
             rejected => rejected,
         })?;
+        if self.uses_admin_ports {
+            greeting::accept_admin_port(&mut bytes);
+        }
         let (node, needs_password) =
             greeting::check(&bytes, &self.protocol).map_err(ConnectFailure::Rejected)?;
         Ok((NodeConnection { node, ..connection }, needs_password))

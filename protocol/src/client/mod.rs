@@ -4,6 +4,7 @@
 //! whose cluster `identity` decides.
 //! `budget` limits the number of connections, and `permits` that of the calls on Tokio.
 
+pub(crate) mod backup;
 #[cfg(feature = "serve")]
 mod blocking;
 mod budget;
@@ -29,7 +30,7 @@ pub(crate) use connection::NodeDialer;
 pub(crate) use socket::ClientRuntime;
 #[cfg(feature = "serve")]
 pub(crate) use {
-    blocking::BlockingRuntime,
+    blocking::{BlockingRuntime, block_on},
     connection::{ConnectFailure, SurveyReply},
     identity::{latest_node, listed_cluster},
     status::ask_for_status,

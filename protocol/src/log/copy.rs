@@ -54,7 +54,6 @@ impl OfflineLog {
     }
 
     /// Returns the position of its journal, which a copy does not keep.
-    #[cfg(feature = "serve")]
     pub(crate) fn position(&self) -> u64 {
         self.writer.position()
     }

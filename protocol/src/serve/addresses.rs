@@ -102,6 +102,11 @@ impl KnownAddresses {
         self.book.members
     }
 
+    /// Returns the founders, with the addresses of `--cluster` if the members are fixed.
+    pub(super) fn founders(&self) -> &Cluster {
+        &self.introduction.founders
+    }
+
     /// Returns all nodes, including this one and those that are no members.
     pub(super) fn nodes(&self) -> Cluster {
         Cluster { replicas: self.introduction.addresses(self.book.entries.keys().copied().collect()) }

@@ -1,12 +1,13 @@
 //! What a running node serves to clients and to its host. Readiness, metrics and status are computed between two bursts.
 
+use super::backup::{self, NodeBackups};
 use super::process::{HostedProcess, SharedProcess};
 use super::shapes::PeerDifferences;
 use super::{monitor, panics};
 use crate::definition::InspectableProcess;
 use crate::recording::RecordingTap;
-use crate::stack::ClientFrontEnd;
 use crate::stack::readiness::{HostedCondition, READING_LOG};
+use crate::stack::{ClientFrontEnd, ClientPermissions};
 use seedfast_boundary::{Duration, NodeId, PeerSet, one_line};
 use seedfast_node::exit_error::ExitError;
 use seedfast_node::host::{NodeHost, NodeService};
@@ -91,6 +92,7 @@ pub(super) struct ServerHealth {
     pub(super) differences: PeerDifferences,
     pub(super) front_end: ClientFrontEnd,
     pub(super) facts: ServiceFacts,
+    pub(super) backups: NodeBackups,
     /// It returns `None` without `--record`.
     is_recording: Box<dyn Fn() -> Option<bool>>,
     is_stopping: Cell<bool>,
@@ -106,6 +108,7 @@ impl ServerHealth {
         front_end: ClientFrontEnd,
         tap: &RecordingTap,
         facts: ServiceFacts,
+        backups: NodeBackups,
     ) -> Rc<Self> {
         Rc::new(ServerHealth {
             host: host.clone(),
@@ -113,6 +116,7 @@ impl ServerHealth {
             differences,
             front_end,
             facts,
+            backups,
             is_recording: Box::new(tap.is_active()),
             is_stopping: Cell::new(false),
             mistakes: RefCell::default(),
@@ -289,17 +293,20 @@ impl NodeService for ServerHealth {
     ) -> Visit {
         stream.write(&mut self.facts.greeting.clone());
         Box::pin(async move {
-            let is_forbidden: fn(&[u8]) -> bool =
-                match authenticate_native(authenticator.as_ref(), &mut stream).await {
-                    Some(_) if !self.facts.serves_clients => |_| true,
-                    Some(ClientRights::Ordinary) => self.facts.is_administrative,
-                    Some(ClientRights::All) => |_| false,
-                    None => return,
-                };
+            let Some(rights) = authenticate_native(authenticator.as_ref(), &mut stream).await else { return };
+            let is_forbidden: fn(&[u8]) -> bool = match rights {
+                _ if !self.facts.serves_clients => |_| true,
+                ClientRights::Ordinary => self.facts.is_administrative,
+                ClientRights::All => |_| false,
+            };
+            let permissions = ClientPermissions { is_forbidden, may_back_up: rights == ClientRights::All };
             let runtime = self.host.runtime().clone();
             let mut front_end = self.front_end.clone();
-            front_end.status = Rc::new(move || self.status().encode());
-            front_end.serve(runtime, stream, is_forbidden).await;
+            let health = self.clone();
+            front_end.status = Rc::new(move || health.status().encode());
+            if let Some(stream) = front_end.serve(runtime, stream, permissions).await {
+                backup::serve(&self.backups, stream).await;
+            }
         })
     }
 

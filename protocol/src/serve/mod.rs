@@ -7,9 +7,10 @@
 //! - `embedding`, `handle`: a node within an application; `panics`: a panic as an error
 //! - `founding`: the record with which it starts; `restore`: the command that begins a new generation
 //! - `shapes`: the types of its data and of its peers; `fixed`: the settings that have to stay equal
-//! - `local`, `grow` and `call`: the commands of these names; `notation`: requests as they are typed
+//! - `local`, `grow`, `backup` and `call`: the commands of these names; `notation`: requests as they are typed
 
 mod addresses;
+mod backup;
 mod call;
 mod data;
 mod embedding;
@@ -99,6 +100,7 @@ fn execute(
         NodeCommand::Serve(options) => node::command(definition, *options),
         NodeCommand::Call(options) => call(&definition, &options),
         NodeCommand::Grow(options) => grow::run(&definition, &options).map(shell::print_line),
+        NodeCommand::Backup(options) => backup::run(&definition, &options).map(shell::print_line),
         NodeCommand::Restore(options) => restore::run(&definition, &options).map(shell::print_line),
         NodeCommand::Readmit(options) => data::NodeIdentity::read(&definition, &options.data)
             .and_then(|_| recovery::readmit(&options))

@@ -1,6 +1,7 @@
 //! What a protocol's node supplies to [the host](host), for `serve` and for applications.
 
 use super::addresses::KnownAddresses;
+use super::backup::{DirectoryStorage, NodeBackups};
 use super::data::{NodeIdentity, default_directory, if_lost};
 use super::fixed::FixedValues;
 use super::handle::{NodeAddresses, NodeError};
@@ -11,6 +12,7 @@ use super::shapes::PeerDifferences;
 use super::{founding, monitor, panics, shapes};
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::recording::RecordingTap;
+use crate::stack::backup::{SnapshotControl, SnapshotDevice, SnapshotLimits};
 use crate::stack::{self, ClientFrontEnd, NodeRoster, greeting};
 use seedfast_boundary::{Duration, ObservationKind, Range, Start, one_line};
 use seedfast_node::assembly::{AfterRun, ProcessOwner};
@@ -137,13 +139,11 @@ impl ServedNode {
     }
 
     fn layout(&self) -> Result<NodeLayout, ExitError> {
-        let ServedNode { definition, config, identity, .. } = self;
+        let ServedNode { config, identity, .. } = self;
         let flags = self.options.server.clone();
         let cluster = self.known.nodes();
         let me = cluster.replica(config.node).map_err(ExitError::usage)?.clone();
-        // `format --join` asks at the port for clients, so some node needs one.
-        let is_contact = definition.has_address_book() && definition.servers(config.nodes).is_empty();
-        let has_port = definition.group_of(config.node).serves_clients || is_contact;
+        let has_port = self.has_client_port();
         let port =
             ClientPort { whom: "clients", address: flags.listen.as_ref().unwrap_or(&me.clients).clone() };
         Ok(NodeLayout {
@@ -155,6 +155,7 @@ impl ServedNode {
             cluster: identity.cluster,
             me,
             nodes: cluster.replicas,
+            admin_port: (!has_port).then(|| port.address.clone()),
             client_ports: has_port.then_some(port).into_iter().collect(),
             observations: tracing::enabled!(Level::DEBUG).then(log_sink),
             numbers_incarnations: true,
@@ -162,14 +163,39 @@ impl ServedNode {
         })
     }
 
+    fn has_client_port(&self) -> bool {
+        let ServedNode { definition, config, .. } = self;
+        // `format --join` asks at the port for clients, so some node needs one.
+        let is_contact = definition.has_address_book() && definition.servers(config.nodes).is_empty();
+        definition.group_of(config.node).serves_clients || is_contact
+    }
+
     fn fixed_values(&self) -> FixedValues {
         FixedValues::of(&self.definition, &self.config.settings)
     }
 
+    fn backups(&self, host: &NodeHost, roster: NodeRoster<SecureRuntime>) -> NodeBackups {
+        let identity = NodeIdentity { members: self.known.founders().clone(), ..self.identity.clone() };
+        NodeBackups {
+            runtime: host.secure.clone(),
+            stop: host.stop.clone(),
+            device: SnapshotControl::new(identity.size, SnapshotLimits::SHIPPED),
+            guard: host.guard.clone(),
+            roster,
+            crash_limit: self.definition.crash_limit,
+            storage: DirectoryStorage {
+                data: self.data.clone(),
+                identity: identity.encode(),
+                files: host.files.clone(),
+            },
+        }
+    }
+
     fn facts(&self, host: &NodeHost) -> ServiceFacts {
         let definition = &self.definition;
+        let usual = greeting::encode(definition.name, host.node, host.secure.credentials.has_password());
         ServiceFacts {
-            greeting: greeting::encode(definition.name, host.node, host.secure.credentials.has_password()),
+            greeting: if self.has_client_port() { usual } else { greeting::of_admin_port(&usual) },
             serves_clients: definition.group_of(host.node).serves_clients,
             is_administrative: definition.is_administrative,
             has_admin_password: self.options.server.security.admin_password_file.is_some(),
@@ -184,6 +210,7 @@ impl ServerProgram for ServedNode {
     type Service = ServerHealth;
     type Process = SharedProcess;
     type Tap = RecordingTap;
+    type Device = SnapshotDevice<RealDevice>;
 
     async fn load(
         &self,
@@ -222,6 +249,7 @@ impl ServerProgram for ServedNode {
         let record = self.options.server.record.clone();
         let tape = record.begin(host.node, &host.files).await?;
         let tap = RecordingTap::begin(tape, definition, self.identity.cluster, config);
+        let backups = self.backups(host, roster.clone());
         let hosted = HostedProcess::new(
             definition.with_inner_kinds().process(config),
             config.nodes,
@@ -233,12 +261,17 @@ impl ServerProgram for ServedNode {
             allows_caught_panics: definition.allows_caught_panics,
         };
         let clients = front_end.clients.clone();
-        let service = ServerHealth::new(host, &process, differences, front_end, &tap, self.facts(host));
+        let service =
+            ServerHealth::new(host, &process, differences, front_end, &tap, self.facts(host), backups);
         let needs_renewal = tap.needs_renewal();
         let health = service.clone();
         let may_restart = move || needs_renewal() && health.disconnected_members().is_empty();
         let renewal = record.renewal(host.node, host.runtime().clone(), host.files.clone(), may_restart);
         Ok(ServerParts { service, process, tap, clients, renewal: Box::pin(renewal) })
+    }
+
+    fn wrap_device(health: &ServerHealth, device: RealDevice) -> SnapshotDevice<RealDevice> {
+        SnapshotDevice::new(device, health.backups.device.clone())
     }
 
     fn announce(&mut self, health: &Rc<ServerHealth>, addresses: BoundAddresses) {

@@ -1,5 +1,6 @@
 //! The flags of the commands for real processes.
 
+use super::backup::{BACKUP_EXIT_CODES, BackupClusterArgs};
 use super::grow::GrowDeviceArgs;
 use super::join::JoinArgs;
 use super::members;
@@ -61,6 +62,9 @@ pub(super) enum NodeCommand {
     Status(StatusArgs),
     /// Move the log of a stopped node to a larger device
     Grow(GrowDeviceArgs),
+    /// Copy the data directories of all members of a running cluster, as of one instant
+    #[command(after_help = BACKUP_EXIT_CODES)]
+    Backup(BackupClusterArgs),
     /// Create the data directory of a node from a backup, for a successor of its cluster or a separate installation
     Restore(RestoreNodeArgs),
     /// Let a stopped node take part again after it was superseded, or its directory has gone back in time

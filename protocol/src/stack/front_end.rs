@@ -1,5 +1,6 @@
 //! The connections of a node's clients, and what the host sends on them without its process.
 
+use super::backup::wire::BACK_UP;
 use super::{FORBIDDEN_REQUEST, INTRODUCE, STATUS, SUBSCRIBE};
 use seedfast_boundary::{Duration, GroupId};
 use seedfast_runtime::frame::FramedRequest;
@@ -8,7 +9,10 @@ use seedfast_runtime::runtime::{Runtime, Stream};
 use seedfast_runtime::{Connections, HostResponder, RequestRoute, protocol_clients, serve_client};
 use seedfast_typed::MALFORMED_REQUEST;
 use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::rc::Rc;
+use std::task::Poll;
 
 /// The connections of a node's clients. Clones refer to the same ones.
 #[derive(Clone)]
@@ -30,7 +34,16 @@ struct ConnectionHost<'a> {
     /// The last introduction that was sent.
     introduced: RefCell<Option<Rc<str>>>,
     is_subscribed: Cell<bool>,
-    is_forbidden: fn(&[u8]) -> bool,
+    permissions: ClientPermissions,
+    wants_backup: Cell<bool>,
+}
+
+/// What the client of one connection may ask for.
+#[derive(Clone, Copy)]
+pub(crate) struct ClientPermissions {
+    /// Whether a request must not reach the process.
+    pub(crate) is_forbidden: fn(&[u8]) -> bool,
+    pub(crate) may_back_up: bool,
 }
 
 impl ClientFrontEnd {
@@ -53,17 +66,19 @@ impl ClientFrontEnd {
     }
 
     /// Serves a stream that has been greeted and admitted. Forbidden requests reach neither the process nor a recording.
-    pub(crate) async fn serve(
+    /// Returns the stream if its client has asked for a backup, and may do so.
+    pub(crate) async fn serve<T: Stream>(
         self,
         runtime: impl Runtime,
-        stream: impl Stream,
-        is_forbidden: fn(&[u8]) -> bool,
-    ) {
+        mut stream: T,
+        permissions: ClientPermissions,
+    ) -> Option<T> {
         let host = ConnectionHost {
             front_end: &self,
             introduced: RefCell::default(),
             is_subscribed: Cell::new(!self.needs_subscription),
-            is_forbidden,
+            permissions,
+            wants_backup: Cell::new(false),
         };
         let route = RequestRoute {
             group: GroupId(0),
@@ -72,12 +87,27 @@ impl ClientFrontEnd {
             introduction: None,
             host: Some(&host),
         };
-        serve_client(runtime, stream, self.clients.connect(), route, self.connections.clone()).await;
+        {
+            let mut served = pin!(serve_client(
+                runtime,
+                &mut stream,
+                self.clients.connect(),
+                route,
+                self.connections.clone()
+            ));
+            poll_fn(|cx| match served.as_mut().poll(cx) {
+                Poll::Pending if !host.wants_backup.get() => Poll::Pending,
+                _ => Poll::Ready(()),
+            })
+            .await;
+        }
+        host.wants_backup.get().then_some(stream)
     }
 }
 
 impl HostResponder for ConnectionHost<'_> {
     fn respond(&self, request: &FramedRequest) -> Option<Vec<u8>> {
+        let forbidden = || Some([FORBIDDEN_REQUEST, &request.sequence.to_le_bytes()].concat());
         match &*request.bytes {
             INTRODUCE => Some(self.take_notice()),
             SUBSCRIBE => {
@@ -85,11 +115,14 @@ impl HostResponder for ConnectionHost<'_> {
                 Some(self.take_notice())
             }
             STATUS => Some((self.front_end.status)()),
+            BACK_UP if self.permissions.may_back_up => {
+                self.wants_backup.set(true);
+                Some(BACK_UP.to_vec())
+            }
+            BACK_UP => forbidden(),
             // Every client knows this response as that of a request which was not executed. The introduction has the cause.
             _ if self.front_end.is_excluded.get() => Some(MALFORMED_REQUEST.to_vec()),
-            bytes if (self.is_forbidden)(bytes) => {
-                Some([FORBIDDEN_REQUEST, &request.sequence.to_le_bytes()].concat())
-            }
+            bytes if (self.permissions.is_forbidden)(bytes) => forbidden(),
             _ => None,
         }
     }

@@ -1,6 +1,7 @@
 //! What surrounds the process of a node: its transport and its front end for clients. `serve` runs this code over a
 //! machine, and seeds of the full stack run it over the simulated world.
 
+pub(crate) mod backup;
 pub(crate) mod book;
 mod front_end;
 pub(crate) mod greeting;
@@ -10,7 +11,7 @@ pub(crate) mod readiness;
 mod roster;
 mod screen;
 
-pub(crate) use front_end::ClientFrontEnd;
+pub(crate) use front_end::{ClientFrontEnd, ClientPermissions};
 pub(crate) use roster::NodeRoster;
 pub(crate) use screen::{NodeScreen, ScreenedNode};
 

@@ -92,6 +92,10 @@ fn main() -> ExitCode {
         "refixed" => {
             Protocol::new(name, 3, Tally::new).setting("factor", 2, 1..=3).fixed_setting("factor").main()
         }
+        "forgetful" => {
+            let protocol = Protocol::new(name, 3, Tally::new).setting("factor", 1, 1..=3);
+            protocol.max_down(NodeLimit::AtMost(1), |_: &Tally| false).main()
+        }
         "old-pingers" => pinger::old().main(),
         "new-pingers" => pinger::new().main(),
         _ => Protocol::new(name, 2, Tally::new).nodes(1, Tally::new).setting("factor", 1, 1..=3).main(),

@@ -67,7 +67,9 @@ fn a_client_reuses_its_connection_and_replaces_one_that_was_closed() {
 fn a_client_follows_redirects_and_does_not_repeat_a_request_in_doubt() {
     let site = Site::new();
     let _others = [1, 2].map(|node| site.serve(node, ""));
-    assert!(TcpStream::connect(("127.0.0.1", site.port + 1002)).is_err(), "the witness serves no clients");
+    let witness = Client::<Tally>::new("tally", &format!("2=127.0.0.1:{}", site.port + 2));
+    let refused = witness.unwrap().with_timeout(PATIENCE).call(&Request::Senders);
+    assert!(matches!(refused, Err(CallError::NotExecuted(why)) if why.contains("it serves no clients")));
     let mut client = Client::<Tally>::new("tally", &site.cluster).unwrap().with_timeout(PATIENCE);
     assert_eq!((client.call(&Request::Twice), client.node()), (Ok(Response::Done), NodeId(1)));
     let impatient = || site.client().with_timeout(Duration::from_millis(300));

@@ -1,6 +1,8 @@
 //! The tests of this crate, in one program.
 
 #[cfg(feature = "serve")]
+mod backups;
+#[cfg(feature = "serve")]
 #[path = "../program/beacon.rs"]
 mod beacon;
 #[cfg(feature = "serve")]

@@ -189,6 +189,26 @@ impl ServerAssembly {
         Ok(listener)
     }
 
+    /// Opens the port of a node that serves no clients, unless it would be less protected than the node's data are so far.
+    pub(crate) async fn listen_if_possible(&self, address: &HostPort) -> Option<SecureListener> {
+        let security = &self.flags.security;
+        let open = async {
+            if !security.permits_admin_port() {
+                return Err("it needs --password-file and --admin-password-file".to_owned());
+            }
+            let listener = self.secure.listen_for(Audience::Clients, &address.to_string()).await;
+            let listener = listener.map_err(|why| why.to_string())?;
+            security.check(Audience::Clients, &listener.address()).map_err(|why| why.to_string())?;
+            Ok(listener)
+        };
+        let opened = open.await;
+        opened
+            .inspect_err(|why| {
+                info!("`backup` cannot copy this node, because its port {address} stays closed: {why}")
+            })
+            .ok()
+    }
+
     /// Opens the ports for monitoring and for peers, and checks that the security flags allow all ports. No peer is
     /// accepted before the caller next waits.
     pub(crate) async fn open_ports(

@@ -125,7 +125,7 @@ pub fn make(
 }
 
 /// Creates `directory` and its parents, durably. Returns false if it already existed.
-pub(crate) fn create(directory: &Path, builder: &fs::DirBuilder) -> io::Result<bool> {
+pub fn create(directory: &Path, builder: &fs::DirBuilder) -> io::Result<bool> {
     let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
     if let Some(missing) = parent.filter(|parent| !parent.exists()) {
         // A script may pass only the data directory to another user, who must be able to reach it.

@@ -103,13 +103,13 @@ impl RecordFile {
     /// The file cannot be written.
     pub fn write(&mut self, record: &IdentityRecord) -> Result<(), ExitError> {
         allocate(self.path.parent().expect("it is in a directory"))
-            .and_then(|()| self.update(record))
+            .and_then(|()| self.update(record, seconds_now()))
             .map_err(|why| ExitError::usage(format!("{} cannot be written: {why}", self.path.display())))
     }
 
-    fn update(&mut self, record: &IdentityRecord) -> io::Result<()> {
+    fn update(&mut self, record: &IdentityRecord, stored_at: u64) -> io::Result<()> {
         let sequence = self.sequence + 1;
-        let record = IdentityRecord { stored_at: seconds_now(), ..record.clone() };
+        let record = IdentityRecord { stored_at, ..record.clone() };
         let text = encode(sequence, &record) + "\0";
         if text.len() > COPY {
             return Err(io::Error::other("the record exceeds its space"));
@@ -135,6 +135,17 @@ fn is_sealed(copy: &[u8]) -> bool {
 /// The file cannot be written.
 pub fn create(data: &Path, record: &IdentityRecord) -> Result<(), ExitError> {
     RecordFile { path: data.join(FILE), sequence: 0 }.write(record)
+}
+
+/// Like [`create`], for a backup: the record keeps the time that it states.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn create_dated(data: &Path, record: &IdentityRecord) -> io::Result<()> {
+    allocate(data)?;
+    RecordFile { path: data.join(FILE), sequence: 0 }.update(record, record.stored_at)?;
+    // An update leaves its second copy to the next sync.
+    allocate(data)
 }
 
 /// Returns the record that belongs to the journal with this serial. A backup of an earlier release that is unpacked over
@@ -178,7 +189,7 @@ pub async fn begin_start(
     Ok(Box::new(move |record| {
         let (file, has_failed) = (file.clone(), has_failed.clone());
         Box::pin(files.run(move || {
-            let written = file.lock().expect("no holder panics").update(&record);
+            let written = file.lock().expect("no holder panics").update(&record, seconds_now());
             if !has_failed.swap(written.is_err(), Ordering::Relaxed)
                 && let Err(why) = &written
             {

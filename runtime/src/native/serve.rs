@@ -61,7 +61,7 @@ pub trait HostResponder {
 /// evicted.
 pub async fn serve_client<R: Runtime>(
     runtime: R,
-    mut stream: impl Stream,
+    stream: &mut impl Stream,
     connection: Connection,
     route: RequestRoute<'_>,
     connections: Connections,
@@ -164,7 +164,7 @@ pub async fn serve_client<R: Runtime>(
         }
         if !answers.is_empty() {
             let recycle = |answer| connections.recycle(answer, owed > 1);
-            let count = write_answers(&mut answers, &mut out, &mut stream, recycle);
+            let count = write_answers(&mut answers, &mut out, stream, recycle);
             // A process may respond twice.
             owed -= count.min(owed);
         }

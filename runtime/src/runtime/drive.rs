@@ -35,11 +35,11 @@ const MAX_INPUTS: usize = 1024;
 const MAX_BURSTS: u32 = 4;
 
 /// The connections of a driven process to the outside world.
-pub struct Ports<R: Runtime> {
+pub struct Ports<R: Runtime, D = <R as Runtime>::Device> {
     /// The endpoint to its peers.
     pub endpoint: R::Endpoint,
     /// The devices, in the order of [`Start::devices`].
-    pub devices: Vec<R::Device>,
+    pub devices: Vec<D>,
     /// The connections of its clients.
     pub clients: Clients,
     /// The signal that ends the drive.
@@ -148,6 +148,18 @@ pub async fn drive<R: Runtime, P: Process + ?Sized>(
     ports: &mut Ports<R>,
     tap: &mut (impl Tap + ?Sized),
 ) -> DriveEnd {
+    drive_wrapped(runtime, process, start, ports, tap).await
+}
+
+/// Like [`drive`], for a host that has wrapped the devices of its runtime.
+#[doc(hidden)]
+pub async fn drive_wrapped<R: Runtime, P: Process + ?Sized>(
+    runtime: &R,
+    process: &mut P,
+    start: Start,
+    ports: &mut Ports<R, impl Device>,
+    tap: &mut (impl Tap + ?Sized),
+) -> DriveEnd {
     let mut drive = Drive {
         runtime,
         out: Outbox::new(runtime.observing()),
@@ -212,7 +224,7 @@ impl<R: Runtime> Drive<'_, R> {
         &mut self,
         cx: &mut Context<'_>,
         process: &mut (impl Process + ?Sized),
-        ports: &mut Ports<R>,
+        ports: &mut Ports<R, impl Device>,
         tap: &mut (impl Tap + ?Sized),
     ) -> Poll<PollOutcome> {
         if ports.stop.is_requested(cx) {
@@ -334,7 +346,7 @@ impl<R: Runtime> Drive<'_, R> {
     }
 
     /// Carries out the outputs of the burst.
-    fn execute_outputs(&mut self, ports: &mut Ports<R>, tap: &mut (impl Tap + ?Sized)) {
+    fn execute_outputs(&mut self, ports: &mut Ports<R, impl Device>, tap: &mut (impl Tap + ?Sized)) {
         for device in &mut ports.devices {
             device.reclaim(&mut self.out);
         }
@@ -360,7 +372,7 @@ impl<R: Runtime> Drive<'_, R> {
         self.alarm.set(self.timers.earliest().into_iter().chain(self.shut).min());
     }
 
-    fn execute_output(&mut self, output: Output, ports: &mut Ports<R>) {
+    fn execute_output(&mut self, output: Output, ports: &mut Ports<R, impl Device>) {
         match output {
             Output::Send { to, kind, group, frame } => ports.endpoint.send(to, kind, group, frame),
             // It was set at the end of the turn.

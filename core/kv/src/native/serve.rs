@@ -24,7 +24,7 @@ pub async fn serve<R: Runtime>(
 /// Like [`serve`], but `host` gets each request first.
 pub async fn serve_with_host<R: Runtime>(
     runtime: R,
-    stream: impl Stream,
+    mut stream: impl Stream,
     connection: Connection,
     group: GroupSlots,
     connections: Connections,
@@ -34,5 +34,5 @@ pub async fn serve_with_host<R: Runtime>(
     let accepts = |request: &[u8]| group.serves(request.get(REQUEST_HEADER..).unwrap_or_default());
     let route =
         RequestRoute { group: group.id, accepts: &accepts, always_responds: true, introduction: None, host };
-    serve_client(runtime, stream, connection, route, connections).await;
+    serve_client(runtime, &mut stream, connection, route, connections).await;
 }

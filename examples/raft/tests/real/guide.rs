@@ -69,8 +69,8 @@ impl<'a> GuideMachine<'a> {
                 }
             }
             // An operator repeats these during an election.
-            ["raft", "call" | "status", ..] => self.expect(line, shown, PATIENCE)?,
-            ["raft" | "cp" | "mv" | "rm" | "sync", ..] => self.expect(line, shown, Duration::ZERO)?,
+            ["raft", "call" | "status" | "backup", ..] => self.expect(line, shown, PATIENCE)?,
+            ["raft" | "cp" | "ls" | "mv" | "rm" | "sync", ..] => self.expect(line, shown, Duration::ZERO)?,
             _ => return Err("this test has no rule for the command".into()),
         }
         Ok(())

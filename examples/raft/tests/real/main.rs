@@ -2,6 +2,7 @@
 #![cfg(feature = "sim")]
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "these processes run in real time")]
 
+mod backups;
 mod devices;
 mod guide;
 mod incidents;

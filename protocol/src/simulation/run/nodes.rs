@@ -6,6 +6,7 @@ use super::cluster_state::ClusterState;
 use super::directed::ScriptInbox;
 use super::export::EventExport;
 use super::full_stack::InnerTurns;
+use super::full_stack::backups::CutWrites;
 use super::host::LibraryHost;
 use super::judges::{ObservedEvent, StateJudge};
 use super::judges::{RunningJudge, RunningJudges};
@@ -79,6 +80,8 @@ pub(super) struct NodeRecord {
     pub(super) identity: Option<IdentityRecord>,
     /// What a copy of its directory from an earlier start would have.
     pub(super) identity_copy: Option<IdentityRecord>,
+    /// What it had written at the cut of each backup.
+    pub(super) backup_cuts: Vec<CutWrites>,
     /// The members when it last stopped, which its host would have stored.
     pub(super) last_members: Option<PeerSet>,
     pub(super) geometry: Geometry,
@@ -162,6 +165,7 @@ impl RunningNodes {
                 book: None,
                 identity: None,
                 identity_copy: None,
+                backup_cuts: Vec::new(),
                 last_members: None,
                 geometry,
                 settings: BTreeMap::new(),

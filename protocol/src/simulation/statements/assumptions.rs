@@ -2,7 +2,7 @@
 
 use crate::Protocol;
 use crate::simulation::run::byzantine::{Liar, LieMaker};
-use crate::simulation::{ClusterAssumption, DeployedBuild, Rollback};
+use crate::simulation::{ClusterAssumption, DeployedBuild, Rollback, SimulationSpec};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_harness::assumptions::{LastingFault, NodeLimit};
 use seedfast_typed::{TypedProcess, TypedService};
@@ -11,6 +11,18 @@ use std::sync::Arc;
 
 /// Whether the state of a running node has a certain type, and has not recovered yet.
 pub(in crate::simulation) type RecoveringNodes = Arc<dyn Fn(&dyn Any) -> bool + Send + Sync>;
+
+impl SimulationSpec {
+    /// Takes the part of [`Protocol::max_down`] that only seeds need.
+    pub(crate) fn limit_down_nodes<T: TypedProcess + 'static>(
+        &mut self,
+        nodes: NodeLimit,
+        is_recovering: impl Fn(&T) -> bool + Send + Sync + 'static,
+    ) {
+        self.assumptions.max_down = Some(nodes);
+        self.recovering.push(Arc::new(move |state| state.downcast_ref().is_some_and(&is_recovering)));
+    }
+}
 
 /// Assumptions (`docs/protocols/assumptions.md`). Seeds use all the freedom that they give, and no more. They need the feature `sim`.
 impl<S: TypedService> Protocol<S> {
@@ -60,28 +72,6 @@ impl<S: TypedService> Protocol<S> {
     /// is then idle after the faults, even with [`tolerates`](Self::tolerates).
     pub fn needs_requests_to_converge(mut self) -> Self {
         self.simulation.needs_requests_to_converge = true;
-        self
-    }
-
-    /// States that only so many nodes may be down, impaired or recovering at once, as for a protocol whose state is in
-    /// memory. A fault that would exceed the limit is not injected. Call it once for each type of node that recovers.
-    ///
-    /// # Panics
-    /// If an earlier call had another limit.
-    #[track_caller]
-    pub fn max_down<T: TypedProcess + 'static>(
-        mut self,
-        nodes: NodeLimit,
-        is_recovering: impl Fn(&T) -> bool + Send + Sync + 'static,
-    ) -> Self {
-        let earlier = self.simulation.assumptions.max_down.replace(nodes).unwrap_or(nodes);
-        assert!(
-            earlier == nodes,
-            "`max_down` has both {earlier:?} and {nodes:?}: give all calls the same limit"
-        );
-        self.simulation
-            .recovering
-            .push(Arc::new(move |state| state.downcast_ref().is_some_and(&is_recovering)));
         self
     }
 

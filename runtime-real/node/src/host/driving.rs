@@ -6,9 +6,9 @@ use crate::exit_error::ExitError;
 use crate::incarnation;
 use crate::security::SecureRuntime;
 use seedfast_boundary::{Incarnation, Input, Now, Outbox, Output, Process, Start};
-use seedfast_runtime::runtime::Runtime;
-use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Tap, drive};
+use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Tap, drive_wrapped};
 use seedfast_runtime::runtime::race::{Either, race};
+use seedfast_runtime::runtime::{Device, Runtime};
 use seedfast_runtime::{until_stopped, wake_connections};
 use tracing::{error, info};
 
@@ -35,7 +35,7 @@ impl NodeHost {
         service: &impl NodeService,
         (process, tap): (&mut impl Process, &mut impl Tap),
         mut start: Start,
-        ports: &mut Ports<SecureRuntime>,
+        ports: &mut Ports<SecureRuntime, impl Device>,
     ) -> Result<DriveEnd, ExitError> {
         let NodeHost { secure, guard, .. } = self;
         if let Some(why) = guard.obstacle().filter(|_| !guard.is_excluded()) {
@@ -48,7 +48,7 @@ impl NodeHost {
         if guard.is_admitted() {
             start.incarnation = self.count_incarnation(layout).await?;
             let mut tap = HostTap { host: self, inner: tap, now: secure.now(), is_last_turn: false };
-            let driven = drive(secure, process, start.clone(), ports, &mut tap);
+            let driven = drive_wrapped(secure, process, start.clone(), ports, &mut tap);
             if let Some(ended) = guard.while_admitted(driven).await {
                 return Ok(ended);
             }
@@ -78,10 +78,15 @@ impl NodeHost {
     }
 
     /// Runs without the process until the node is stopped.
-    async fn idle(&self, layout: &NodeLayout, start: &Start, ports: &mut Ports<SecureRuntime>) -> DriveEnd {
+    async fn idle(
+        &self,
+        layout: &NodeLayout,
+        start: &Start,
+        ports: &mut Ports<SecureRuntime, impl Device>,
+    ) -> DriveEnd {
         match layout.refuse_input {
             Some(refuse) => {
-                drive(&self.secure, &mut RefusingProcess(refuse), start.clone(), ports, &mut ()).await
+                drive_wrapped(&self.secure, &mut RefusingProcess(refuse), start.clone(), ports, &mut ()).await
             }
             None => {
                 until_stopped(&self.stop).await;

@@ -119,7 +119,7 @@ async fn serve<P: ServerProgram>(
     log_write_strategy(layout.journals.iter().map(|journal| journal.length).sum(), host.means);
     let addresses = BoundAddresses {
         peers: endpoint.address().to_owned(),
-        clients: listeners.first().map(Listener::address),
+        clients: listeners.first().filter(|_| layout.admin_port.is_none()).map(Listener::address),
         metrics: assembly.monitor(Rc::new(HostRoutes { host: host.clone(), service: service.clone() })),
     };
     for (port, listener) in listeners.into_iter().enumerate() {
@@ -132,6 +132,7 @@ async fn serve<P: ServerProgram>(
     host.runtime().spawn(host.clone().watch(service.clone()));
     program.announce(&service, addresses);
 
+    let devices = devices.into_iter().map(|device| P::wrap_device(&service, device)).collect();
     let mut ports = Ports { endpoint, devices, clients, stop: host.stop.clone() };
     let ended = host.drive(layout, &*service, (&mut process, &mut tap), start, &mut ports).await;
     program.finish(process, tap, ended.as_ref().unwrap_or(&DriveEnd::Stopped));

@@ -12,6 +12,7 @@ use crate::security::{ClientAuthenticator, ObservationSink, SecureRuntime, Secur
 use seedfast_boundary::{ClusterId, Duration, Input, Outbox, PeerSet, Process, Range, Start};
 use seedfast_runtime::MonitoringRoutes;
 use seedfast_runtime::identity::{IdentityGuard, IdentityRecord, RecordStore};
+use seedfast_runtime::runtime::Device;
 use seedfast_runtime::runtime::clients::Clients;
 use seedfast_runtime::runtime::drive::{DriveEnd, Tap};
 use seedfast_runtime::transport::{JournalId, Mesh};
@@ -40,6 +41,8 @@ pub struct NodeLayout {
     pub nodes: Vec<ClusterMember>,
     /// The ports for clients.
     pub client_ports: Vec<ClientPort>,
+    /// The address for administrators of a node that serves no clients. The node also runs without that port.
+    pub admin_port: Option<HostPort>,
     /// Receives the observations of the process.
     pub observations: Option<ObservationSink>,
     /// Whether the process receives the number of its [incarnation](crate::incarnation). Otherwise that is always 1.
@@ -118,6 +121,8 @@ pub trait ServerProgram: Sized + 'static {
     type Process: Process;
     /// As in [`ServerParts`].
     type Tap: Tap;
+    /// What the process has in place of a device.
+    type Device: Device;
 
     /// Reads the locked directory. `devices` has its journal, and may get further ones.
     fn load(
@@ -137,6 +142,9 @@ pub trait ServerProgram: Sized + 'static {
         peers: Self::Peers,
         start: &Start,
     ) -> impl Future<Output = Result<ServerParts<Self>, ExitError>>;
+
+    /// Returns what the process uses of a device.
+    fn wrap_device(service: &Self::Service, device: RealDevice) -> Self::Device;
 
     /// Reports that the node serves, and starts its periodic tasks.
     fn announce(&mut self, service: &Rc<Self::Service>, addresses: BoundAddresses);

@@ -16,7 +16,7 @@ use std::rc::Rc;
 /// The ports and the devices of a node, which nothing serves yet.
 pub(super) struct OpenPorts<Peers> {
     pub(super) assembly: ServerAssembly,
-    /// One for each of [`NodeLayout::client_ports`].
+    /// One for each of [`NodeLayout::client_ports`], and then the one for administrators if it is open.
     pub(super) listeners: Vec<SecureListener>,
     pub(super) endpoint: Mesh<SecureRuntime>,
     pub(super) devices: Vec<RealDevice>,
@@ -56,6 +56,9 @@ pub(super) async fn open<P: ServerProgram>(
     let transport =
         OpenTransport { runtime: &secure, mesh: &mut endpoint, files: &files, journal, record, store };
     let (guard, peers) = program.attach(transport);
+    if let Some(address) = &layout.admin_port {
+        listeners.extend(assembly.listen_if_possible(address).await);
+    }
     let host = NodeHost {
         node: me.node,
         data: data.clone(),

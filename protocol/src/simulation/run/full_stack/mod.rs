@@ -5,13 +5,14 @@
 //! - `application` runs the real client over `sockets`, and `introductions` is what nodes and strangers send to it
 //! - `turns` bounds what happens within the loops, and `addresses` has the books with which they start
 //! - `chunks` finds the protocol's values in the bytes of streams, for reports
-//! - `intruders` adds the claims of `serve`, and hosts that they must keep out
+//! - `intruders` adds the claims of `serve`, and hosts that they must keep out; `backups` adds the command `backup`
 //!
 //! Left out are TLS, passwords and the files beside the device. So is the exchange of shapes, because all nodes have one
 //! build, and a trace must not depend on names.
 
 mod addresses;
 mod application;
+pub(in crate::simulation) mod backups;
 mod chunks;
 mod introductions;
 pub(in crate::simulation) mod intruders;

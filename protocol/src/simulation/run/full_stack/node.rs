@@ -1,17 +1,19 @@
 //! A node with its loop, its transport and its front end, as one process of the world.
 
+use super::backups::{self, SimulatedStorage, WriteLog};
 use super::{CLIENT_PORT, STRANGER_PORT, addresses, chunks, introductions};
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::simulation::run::watched::WatchedProcess;
+use crate::stack::backup::{BackupSource, SnapshotControl, SnapshotDevice};
 use crate::stack::introduction::NodeIntroduction;
-use crate::stack::{self, ClientFrontEnd, NodeRoster, greeting};
+use crate::stack::{self, ClientFrontEnd, ClientPermissions, NodeRoster, greeting};
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{
     Input, Instant, Kind, Now, Outbox, Output, Process, QueueRelease, Start, described_writes, is_describing,
 };
 use seedfast_harness::assumptions::MAX_USUAL_UPTIME;
 use seedfast_runtime::identity::IdentityGuard;
-use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, drive};
+use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, Tap, drive_wrapped};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept, clients};
 use seedfast_runtime::transport::{Limits, MeshView};
 use seedfast_runtime::{disable_parking, open_without_registry, queue_overflows};
@@ -92,14 +94,15 @@ async fn serve(
     let mut front_end = ClientFrontEnd::new(clients::Limits::SHIPPED.patience);
     front_end.needs_subscription = !definition.has_address_book();
     let has_real_client = protocol.nodes.inner.borrow().has_real_client;
-    let introduction = has_real_client.then(|| introductions::of_node(definition, config, cluster));
+    let is_introduced = has_real_client || definition.backups.is_some();
+    let introduction = is_introduced.then(|| introductions::of_node(definition, config, cluster));
     if let Some(own) = &introduction {
         front_end.introduce(&own.encode());
         let stranger = ClientFrontEnd::new(clients::Limits::SHIPPED.patience);
         stranger.introduce(&introductions::of_stranger(own.clone(), config).encode());
         let listener = runtime.listen(&format!("{node}:{STRANGER_PORT}")).await?;
         let fail = |_: &[u8]| panic!("the real client has sent a request to another cluster");
-        runtime.spawn(accept_clients(runtime.clone(), listener, greeting.clone(), stranger, fail));
+        runtime.spawn(accept_clients(runtime.clone(), listener, greeting.clone(), stranger, fail, None));
     }
     let nodes = protocol.nodes.clone();
     let subscribers = front_end.clone();
@@ -122,10 +125,39 @@ async fn serve(
         disable_parking(&front_end.clients);
     }
     let start = Start { incarnation, ..drive::start(&runtime, cluster, node, &endpoint, &devices) };
+    let stop = Stop::default();
+    let capacity = start.devices[0].capacity;
+    let device = SnapshotControl::new(capacity, backups::limits(capacity));
+    let devices = devices.into_iter().map(|own| SnapshotDevice::new(own, device.clone())).collect();
+    let source = definition.backups.clone().zip(guard.clone()).map(|(counts, guard)| {
+        let writes = WriteLog::new(device.clone(), &protocol.nodes);
+        let storage = SimulatedStorage {
+            runtime: runtime.clone(),
+            nodes: protocol.nodes.clone(),
+            node,
+            writes,
+            counts,
+        };
+        let own = introductions::of_node(definition, config, cluster);
+        runtime.spawn(backups::run_commands(storage.clone(), definition.name, own, roster.clone()));
+        Rc::new(BackupSource {
+            runtime: runtime.clone(),
+            stop: stop.clone(),
+            device,
+            guard,
+            roster: roster.clone(),
+            crash_limit: definition.crash_limit,
+            storage,
+        })
+    });
+    let mut tap: Box<dyn Tap> = match &source {
+        Some(source) => Box::new(source.storage.writes.clone()),
+        None => Box::new(()),
+    };
     let mut process = JudgedProcess { protocol, descriptions, mesh: endpoint.watch(), roster, guard };
-    let mut ports = Ports { endpoint, devices, clients: front_end.clients.clone(), stop: Stop::default() };
-    runtime.spawn(accept_clients(runtime.clone(), listener, greeting, front_end, |_| false));
-    Ok(drive(&runtime, &mut process, start, &mut ports, &mut ()).await)
+    let mut ports = Ports { endpoint, devices, clients: front_end.clients.clone(), stop };
+    runtime.spawn(accept_clients(runtime.clone(), listener, greeting, front_end, |_| false, source));
+    Ok(drive_wrapped(&runtime, &mut process, start, &mut ports, &mut *tap).await)
 }
 
 async fn accept_clients(
@@ -134,10 +166,19 @@ async fn accept_clients(
     greeting: Vec<u8>,
     front_end: ClientFrontEnd,
     is_forbidden: fn(&[u8]) -> bool,
+    backups: Option<Rc<BackupSource<SimRuntime, SimulatedStorage>>>,
 ) {
+    let permissions = ClientPermissions { is_forbidden, may_back_up: backups.is_some() };
     while let Ok(mut stream) = accept(&mut listener).await {
         stream.write(&mut greeting.clone());
-        runtime.spawn(front_end.clone().serve(runtime.clone(), stream, is_forbidden));
+        let served = front_end.clone().serve(runtime.clone(), stream, permissions);
+        let backups = backups.clone();
+        runtime.spawn(async move {
+            if let Some((stream, source)) = served.await.zip(backups) {
+                // The command reports the cause.
+                let _ = source.serve(stream).await;
+            }
+        });
     }
 }
 
