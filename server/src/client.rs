@@ -12,9 +12,10 @@ pub use seedfast_kv::native::client::{Failed, FailureReason, Patience};
 use seedfast_kv::native::frame::{put_request, take_answer};
 use seedfast_node::access::{NameLookup, send_password, spellings};
 use seedfast_node::lineage::{
-    ClusterLineage, FollowedLineage, LineageAdmission, LineageRelation, latest_generation,
+    ClusterLineage, FollowedLineage, LineageAdmission, SURVEY_GRACE, SurveyedNode, choose_cluster, is_settled,
 };
 use std::io::{self, Read};
+use std::sync::mpsc;
 use std::thread;
 use std::time::{self, Duration};
 
@@ -24,8 +25,7 @@ pub struct Client {
     state: ClientState,
     access: Access,
     lineage: FollowedLineage,
-    /// Whether a generation that has formed binds the client.
-    has_chosen: bool,
+    attempt_time: Duration,
     stream: Option<(NodeId, BlockingStream)>,
     came: Vec<u8>,
     began: time::Instant,
@@ -33,6 +33,7 @@ pub struct Client {
 
 impl Client {
     /// Creates a client of the replicas that listen for native clients at these addresses. It connects on first use.
+    /// If the addresses span several clusters, it uses the one that has a majority of them, or else none.
     ///
     /// # Panics
     /// If there is no address.
@@ -52,7 +53,7 @@ impl Client {
             state,
             access: Access::default(),
             lineage: FollowedLineage::default(),
-            has_chosen: false,
+            attempt_time: patience.attempt.into(),
             stream: None,
             came: Vec::new(),
             began: time::Instant::now(),
@@ -88,14 +89,15 @@ impl Client {
     pub fn call(&mut self, verb: Verb, payload: &[u8], within: Duration) -> Result<Vec<u8>, Failed> {
         let deadline = self.now() + seedfast_core::Duration::from_nanos(within.as_nanos() as u64);
         self.state.begin(verb, payload, deadline);
+        let survey_time = self.attempt_time.min(within) / 4;
         loop {
             match self.state.next(self.now()) {
-                ClientAction::Ended(result) => return result,
+                ClientAction::Ended(result) => return result.inspect(|_| self.lineage.note_served()),
                 ClientAction::Pause { until } => thread::sleep(self.left(until)),
                 ClientAction::Ask { node, bytes, until } => {
                     let mut sent = false;
                     let attempted = self.look_up(node, until).and_then(|waited| {
-                        self.attempt(node, &bytes, deadline.min(until + waited), &mut sent)
+                        self.attempt(node, &bytes, deadline.min(until + waited), survey_time, &mut sent)
                     });
                     if let Err(why) = attempted {
                         self.state.unanswered(sent, why.to_string());
@@ -125,8 +127,11 @@ impl Client {
 
     /// Returns the time left until `until` as a socket timeout, which must not be zero, or an error if none is left.
     fn timeout(&self, until: Instant) -> io::Result<Option<Duration>> {
-        let left = self.left(until);
-        if left.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(Some(left)) }
+        time_left(self.real_time(until)).map(Some)
+    }
+
+    fn real_time(&self, instant: Instant) -> time::Instant {
+        self.began + Duration::from_nanos(instant.as_nanos())
     }
 
     fn address(&self, node: NodeId) -> &str {
@@ -146,11 +151,18 @@ impl Client {
     }
 
     /// Sends a request and waits for its response. `sent` is set before any part of the request is written.
-    fn attempt(&mut self, node: NodeId, request: &[u8], until: Instant, sent: &mut bool) -> io::Result<()> {
+    fn attempt(
+        &mut self,
+        node: NodeId,
+        request: &[u8],
+        until: Instant,
+        survey_time: Duration,
+        sent: &mut bool,
+    ) -> io::Result<()> {
         // The stream is put back only after a response.
         let mut stream = match self.stream.take() {
             Some((to, stream)) if to == node => stream,
-            _ => self.connect(node, until)?,
+            _ => self.connect(node, until, survey_time)?,
         };
         stream.socket().set_write_timeout(self.timeout(until)?)?;
         *sent = true;
@@ -170,15 +182,19 @@ impl Client {
         }
     }
 
-    fn connect(&mut self, node: NodeId, until: Instant) -> io::Result<BlockingStream> {
+    fn connect(&mut self, node: NodeId, until: Instant, survey_time: Duration) -> io::Result<BlockingStream> {
         self.came.clear();
-        let (stream, lineage) = self.ask(node, until)?;
+        let (stream, lineage) = introduce(&self.access, self.address(node), self.real_time(until))?;
         let restores = self.lineage.restores();
-        if lineage.is_formed && !self.has_chosen {
-            self.choose_generation(node, &lineage, until)?;
+        if self.lineage.needs_choice(&lineage) {
+            let found = self.survey(node, &lineage, until, survey_time)?;
+            let chosen =
+                choose_cluster(&self.surveyed(&found), self.addresses.len()).map_err(io::Error::other)?;
+            self.lineage.choose(&found[chosen].1);
         } else if self.lineage.admit(&lineage) == LineageAdmission::Successor {
-            let found = self.survey(node, &lineage, until);
-            self.lineage.follow(&found.iter().collect::<Vec<_>>()).map_err(io::Error::other)?;
+            let found = self.survey(node, &lineage, until, survey_time)?;
+            let lineages: Vec<_> = found.iter().map(|(_, lineage)| lineage).collect();
+            self.lineage.follow(&lineages).map_err(io::Error::other)?;
         }
         if self.lineage.restores() != restores {
             // The request of this attempt has the former session.
@@ -192,69 +208,96 @@ impl Client {
         }
     }
 
-    /// Binds a new client to the latest generation at its addresses. The first replica that it meets may be a stale one.
-    fn choose_generation(&mut self, node: NodeId, first: &ClusterLineage, until: Instant) -> io::Result<()> {
-        let found = self.survey(node, first, until);
-        let found: Vec<_> = found
+    fn surveyed<'a>(&'a self, found: &'a [(NodeId, ClusterLineage)]) -> Vec<SurveyedNode<'a>> {
+        found
             .iter()
-            .filter(|other| first.relation(other) != LineageRelation::OtherInstallation)
-            .collect();
-        if let Some(latest) = latest_generation(&found).map_err(io::Error::other)? {
-            self.lineage.admit(found[latest]);
-            self.has_chosen = true;
-        }
-        Ok(())
+            .map(|(node, lineage)| SurveyedNode::listed(*node, self.address(*node), lineage))
+            .collect()
     }
 
-    /// Returns the lineage that `node` has shown, and those of the others that respond in half of the remaining time.
-    fn survey(&self, node: NodeId, shown: &ClusterLineage, until: Instant) -> Vec<ClusterLineage> {
-        let share = until.since(self.now()).over(2 * self.addresses.len() as u64);
-        let others = self.addresses.iter().filter(|(other, _)| *other != node);
-        let others = others.filter_map(|(other, _)| Some(self.ask(*other, self.now() + share).ok()?.1));
-        [shown.clone()].into_iter().chain(others).collect()
+    /// Returns the lineage that `node` has shown, and those of the others that respond within `survey_time`. It asks all
+    /// at once, so that one which hangs delays no other.
+    fn survey(
+        &self,
+        node: NodeId,
+        shown: &ClusterLineage,
+        until: Instant,
+        survey_time: Duration,
+    ) -> io::Result<Vec<(NodeId, ClusterLineage)>> {
+        let deadline = time::Instant::now() + survey_time.min(self.left(until));
+        let (sender, receiver) = mpsc::channel();
+        for (other, address) in self.addresses.iter().filter(|(other, _)| *other != node).cloned() {
+            let (access, sender) = (self.access.clone(), sender.clone());
+            // Without a thread, the replica counts as one that has not responded.
+            let _ = thread::Builder::new().spawn(move || {
+                if let Ok((_, lineage)) = introduce(&access, &address, deadline) {
+                    let _ = sender.send((other, lineage));
+                }
+            });
+        }
+        drop(sender);
+        let mut found = vec![(node, shown.clone())];
+        let mut end = deadline;
+        while let Ok(reply) = receiver.recv_timeout(end.saturating_duration_since(time::Instant::now())) {
+            found.push(reply);
+            end = if is_settled(&self.surveyed(&found), self.addresses.len()) {
+                end.min(time::Instant::now() + Duration::from(SURVEY_GRACE))
+            } else {
+                deadline
+            };
+        }
+        // The end of an attempt has cut the survey short, which must not hide a replica that responds as usual.
+        self.timeout(until)?;
+        Ok(found)
     }
+}
 
-    /// Connects to a replica, and returns its lineage.
-    fn ask(&self, node: NodeId, until: Instant) -> io::Result<(BlockingStream, ClusterLineage)> {
-        let mut stream = self.log_in(node, until)?;
-        let mut request = Vec::new();
-        put_request(&mut request, SessionId::NONE, 0, INTRODUCE);
-        stream.socket().set_write_timeout(self.timeout(until)?)?;
-        stream.send(&request)?;
-        let mut received = Vec::new();
-        let mut bytes = [0; 4096];
-        loop {
-            if let Some(response) =
-                take_answer(&mut received).map_err(|_| io::Error::other("its response is too long"))?
-            {
-                return Ok((
-                    stream,
-                    introduction::decode(&response).unwrap_or_else(ClusterLineage::unstated),
-                ));
-            }
-            stream.socket().set_read_timeout(self.timeout(until)?)?;
-            match stream.read(&mut bytes)? {
-                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-                count => received.extend_from_slice(&bytes[..count]),
-            }
-        }
-    }
+/// Returns the time left until `deadline`, or an error if there is none.
+fn time_left(deadline: time::Instant) -> io::Result<Duration> {
+    let left = deadline.saturating_duration_since(time::Instant::now());
+    if left.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(left) }
+}
 
-    fn log_in(&self, node: NodeId, until: Instant) -> io::Result<BlockingStream> {
-        let address = self.address(node);
-        NameLookup::of(address).wait(self.left(until))?;
-        let open = || self.access.connect(address, self.timeout(until)?.unwrap_or_default());
-        if spellings(&self.access).is_empty() {
-            return open();
+/// Connects to a replica, and returns its lineage.
+fn introduce(
+    access: &Access,
+    address: &str,
+    deadline: time::Instant,
+) -> io::Result<(BlockingStream, ClusterLineage)> {
+    let mut stream = log_in(access, address, deadline)?;
+    let mut request = Vec::new();
+    put_request(&mut request, SessionId::NONE, 0, INTRODUCE);
+    stream.socket().set_write_timeout(Some(time_left(deadline)?))?;
+    stream.send(&request)?;
+    let mut received = Vec::new();
+    let mut bytes = [0; 4096];
+    loop {
+        if let Some(response) =
+            take_answer(&mut received).map_err(|_| io::Error::other("its response is too long"))?
+        {
+            return Ok((stream, introduction::decode(&response).unwrap_or_else(ClusterLineage::unstated)));
         }
-        for password in spellings(&self.access) {
-            let mut stream = open()?;
-            if send_password(&mut stream, password)? {
-                return Ok(stream);
-            }
+        stream.socket().set_read_timeout(Some(time_left(deadline)?))?;
+        match stream.read(&mut bytes)? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            count => received.extend_from_slice(&bytes[..count]),
         }
-        Err(io::Error::other("the password was refused"))
     }
+}
+
+fn log_in(access: &Access, address: &str, deadline: time::Instant) -> io::Result<BlockingStream> {
+    NameLookup::of(address).wait(deadline.saturating_duration_since(time::Instant::now()))?;
+    let open = || access.connect(address, time_left(deadline)?);
+    if spellings(access).is_empty() {
+        return open();
+    }
+    for password in spellings(access) {
+        let mut stream = open()?;
+        if send_password(&mut stream, password)? {
+            return Ok(stream);
+        }
+    }
+    Err(io::Error::other("the password was refused"))
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
 
 use super::connection::{ConnectFailure, NodeDialer, SurveyQuery};
-use super::identity::ExpectedCluster;
 use super::routes::ClientRoutes;
 use super::socket::{ClientRuntime, ClientSocket};
 use super::{CallError, ClientCore};
@@ -46,7 +45,8 @@ pub struct Client<S> {
 
 impl<S: TypedService> Client<S> {
     /// Creates a client of the protocol with this name. `cluster` is written as for `--cluster`, and may leave nodes
-    /// out. The client connects on first use, and from then on refuses the nodes of any other cluster.
+    /// out. The client connects on first use, and from then on refuses the nodes of any other cluster. If the list spans
+    /// several clusters, it uses the one that has a majority of the list, or else none.
     ///
     /// # Errors
     /// `cluster` is malformed.
@@ -70,12 +70,13 @@ impl<S: TypedService> Client<S> {
         Client { core, service: PhantomData }
     }
 
-    /// Uses only nodes that were formatted with this `--name`. Without it, the client infers its cluster from the nodes
-    /// that respond first.
+    /// Uses only nodes that were formatted with this `--name`. A rehearsal has the name of its original, so a majority of
+    /// the list still decides between those.
     #[must_use]
     pub fn with_cluster_name(self, name: &str) -> Self {
         let list = self.core.routes().list.clone();
-        *self.core.routes() = ClientRoutes::new(list, ExpectedCluster::Named(name.to_owned()));
+        let expected = self.core.routes().expected.clone().with_name(Some(name));
+        *self.core.routes() = ClientRoutes::new(list, expected);
         self
     }
 

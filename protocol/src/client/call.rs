@@ -2,7 +2,6 @@
 
 use super::budget::AuxiliaryUse;
 use super::connection::{self, ConnectFailure, NodeConnection, SurveyReply};
-use super::identity::{ExpectedCluster, identify};
 use super::socket::{CallEvent, ClientRuntime};
 use super::{CallError, ClientCore};
 use crate::retry::AttemptFailure::{self, InDoubt, NotExecuted};
@@ -180,17 +179,18 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
         let mut undecided = None;
         let has_news = |reply: SurveyReply| {
             let mut routes = core.routes();
-            let is_identified = !matches!(routes.expected, ExpectedCluster::Listed(_));
-            if is_identified && !routes.expected.admit(&reply.found) {
+            let is_own = routes.cluster == Some(reply.found.cluster);
+            let needs_choice = routes.needs_choice(&reply.found);
+            if !is_own && !needs_choice {
                 return false;
             }
-            if !is_identified || routes.admit(&reply.found.lineage) == LineageAdmission::Successor {
+            if needs_choice || routes.admit(&reply.found.lineage) == LineageAdmission::Successor {
                 undecided = Some(reply);
                 return true;
             }
             routes.learn(&reply.found)
         };
-        core.dialer.survey(others, deadline, has_news).await;
+        core.dialer.survey(others, deadline, Duration::ZERO, has_news).await;
         if let Some(reply) = undecided {
             let _ = self.admit(&reply, deadline).await;
         }
@@ -210,7 +210,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
             }
             false
         };
-        core.dialer.survey(nodes, deadline, collect).await;
+        core.dialer.survey(nodes, deadline, Duration::ZERO, collect).await;
         core.routes().follow(&replies)
     }
 
@@ -301,7 +301,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
         core.routes().keep_idle(connection);
         let failure = match S::disposition(&response) {
             Disposition::Completed => {
-                core.routes().next = node;
+                core.routes().note_served(node);
                 return Ok(response);
             }
             Disposition::Redirect(named) => {
@@ -369,7 +369,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
                 Ok(None) => self.overdue.push(connection),
                 Ok(Some(response)) if S::disposition(&response) == Disposition::Completed => {
                     self.core.dialer.runtime.note(CallEvent::OverdueResponse);
-                    self.core.routes().next = connection.node;
+                    self.core.routes().note_served(connection.node);
                     return Some(response);
                 }
                 Ok(Some(_)) | Err(_) => {}
@@ -390,7 +390,7 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
         // A survey or a redirect needs the other names next, so their lookups run meanwhile.
         let known = core.routes().known();
         let others = core.routes().all_addresses(known);
-        for (_, other) in others.iter().filter(|(_, other)| other != address) {
+        for other in others.iter().filter(|other| *other != address) {
             let _ = runtime.look_up(other, Duration::ZERO).await;
         }
         runtime.look_up(address, deadline.since(self.now())).await
@@ -409,7 +409,8 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
         // A node that has taken over the address still leads to the members.
         if node == expected || found.client_book().is_some() {
             let needs_subscription = found.book.is_none();
-            connection.restores = self.admit(&SurveyReply { expected, node, found }, deadline).await?;
+            let reply = SurveyReply { address: address.to_owned(), node, found };
+            connection.restores = self.admit(&reply, deadline).await?;
             if needs_subscription {
                 // The response is an introduction, which is taken whenever it arrives.
                 connection.send(SUBSCRIBE, deadline).await?;
@@ -427,23 +428,13 @@ impl<'a, S: TypedService, T: ClientRuntime> RetryingCall<'a, S, T> {
     /// Checks the cluster and the types of a node, and takes its book. Returns the number of restores that were followed.
     async fn admit(&mut self, reply: &SurveyReply, deadline: Instant) -> Result<usize, ConnectFailure> {
         let (core, found) = (self.core, &reply.found);
-        let expected = core.routes().expected.clone();
-        if let ExpectedCluster::Listed(list) = expected {
+        if core.routes().needs_choice(found) {
+            let expected = core.routes().expected.clone();
+            let chosen = expected.identify(reply, &core.dialer, deadline).await;
             // More nodes may respond at the next attempt.
-            let chosen =
-                identify(&list, reply, &core.dialer, deadline).await.map_err(ConnectFailure::Unreachable)?;
-            // A concurrent call may have decided meanwhile.
-            let mut routes = core.routes();
-            if matches!(routes.expected, ExpectedCluster::Listed(_)) {
-                routes.expected = ExpectedCluster::Known(chosen.cluster);
-                check_admission(routes.admit(&chosen.lineage))?;
-                if chosen.lineage.generation.is_some() {
-                    // The list may have stale nodes under the ids of the restored ones.
-                    routes.learn(&chosen);
-                }
-            }
+            core.routes().choose(&chosen.map_err(|why| ConnectFailure::Unreachable(why.to_string()))?);
         }
-        if !core.routes().expected.admit(found) {
+        if core.routes().cluster != Some(found.cluster) {
             return Err(ConnectFailure::Rejected(format!("it belongs to {found}: check the address")));
         }
         if core.routes().admit(&found.lineage) == LineageAdmission::Successor {

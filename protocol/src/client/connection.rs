@@ -152,16 +152,17 @@ impl<T: ClientRuntime> NodeDialer<T> {
         Ok((NodeConnection { node, ..connection }, needs_password))
     }
 
-    /// Asks nodes for their introductions until `is_enough` holds for a reply. It asks all at once, so that one which hangs
-    /// delays no other.
+    /// Asks nodes for their introductions until `is_enough` holds for a reply, and then for `grace` longer. It asks all at
+    /// once, so that one which hangs delays no other.
     pub(super) async fn survey(
         &self,
-        nodes: Vec<(NodeId, String)>,
+        addresses: Vec<String>,
         deadline: Instant,
+        grace: Duration,
         mut is_enough: impl FnMut(SurveyReply) -> bool,
     ) {
         let (sender, receiver) = mpsc::channel();
-        for (expected, address) in nodes {
+        for address in addresses {
             let slot = loop {
                 if let Some(slot) = self.budget.for_auxiliary(AuxiliaryUse::Survey) {
                     break slot;
@@ -172,23 +173,19 @@ impl<T: ClientRuntime> NodeDialer<T> {
                 self.runtime.sleep(SURVEY_INTERVAL).await;
             };
             let replies = sender.clone();
-            self.runtime.spawn(SurveyQuery {
-                dialer: self.clone(),
-                expected,
-                address,
-                deadline,
-                replies,
-                _slot: slot,
-            });
+            self.runtime.spawn(SurveyQuery { dialer: self.clone(), address, deadline, replies, _slot: slot });
         }
         drop(sender);
+        let mut end = deadline;
         loop {
             match receiver.try_recv().map(&mut is_enough) {
-                Ok(false) => {}
-                Err(TryRecvError::Empty) if self.runtime.now() < deadline => {
+                Ok(true) if grace == Duration::ZERO => return,
+                Ok(true) => end = end.min(self.runtime.now() + grace),
+                Ok(false) => end = deadline,
+                Err(TryRecvError::Empty) if self.runtime.now() < end => {
                     self.runtime.sleep(SURVEY_INTERVAL).await
                 }
-                Ok(true) | Err(_) => return,
+                Err(_) => return,
             }
         }
     }
@@ -197,7 +194,6 @@ impl<T: ClientRuntime> NodeDialer<T> {
 /// The part of a survey that asks one address. It is a type, and no future, because only some runtimes need it to be `Send`.
 pub(crate) struct SurveyQuery<T> {
     dialer: NodeDialer<T>,
-    expected: NodeId,
     address: String,
     deadline: Instant,
     replies: mpsc::Sender<SurveyReply>,
@@ -208,15 +204,15 @@ impl<T: ClientRuntime> SurveyQuery<T> {
     pub(crate) async fn run(self) {
         let opened = self.dialer.open(&self.address, self.deadline).await;
         if let Ok((NodeConnection { node, .. }, found)) = opened {
-            let _ = self.replies.send(SurveyReply { expected: self.expected, node, found });
+            let _ = self.replies.send(SurveyReply { address: self.address, node, found });
         }
     }
 }
 
-/// The introduction that `node` sent from the address of `expected`.
+/// The introduction that `node` sent from `address`.
 #[derive(Clone)]
 pub(crate) struct SurveyReply {
-    pub(crate) expected: NodeId,
+    pub(crate) address: String,
     pub(crate) node: NodeId,
     pub(crate) found: NodeIntroduction,
 }

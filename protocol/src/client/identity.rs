@@ -1,205 +1,250 @@
-//! Decides which cluster a client was given, so that it never uses a node of another one that has taken over an address.
+//! Decides which cluster a client or a command was given, so that it never uses a node of another one.
 //!
-//! A name decides that exactly. A list of addresses does not, because it may leave nodes out or lead through a proxy.
-//! So before its first request the client asks the listed nodes, and then keeps to the cluster that fits best.
+//! Before its first request it asks the listed nodes, and passes their introductions to [the rule](choose_cluster) that
+//! the store's client follows too. Addresses never decide between two clusters. They only show whether a minority that
+//! responds alone can stand for the list.
 
 use super::connection::{NodeDialer, SurveyReply};
 use super::socket::ClientRuntime;
-use crate::stack::book::ClusterBook;
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::members::member_at;
-use seedfast_boundary::{ClusterId, Instant, NodeId};
+use seedfast_boundary::{Duration, Instant, PeerSet};
 use seedfast_runtime::cluster::{Cluster, ClusterMember};
-use seedfast_runtime::identity::latest_generation;
+use seedfast_runtime::identity::{ChoiceRefusal, RestoreIntent, SurveyedNode, choose_cluster, is_settled};
 
+/// What the user has stated about a cluster.
 #[derive(Clone)]
-pub(super) enum ExpectedCluster {
-    /// No list was given, so the first node decides.
-    Any,
-    Listed(Cluster),
-    Named(String),
-    Known(ClusterId),
-}
-
-/// How the members that a node states agree with the client's list, from the worst to the best.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum ListFit {
-    /// A listed node is no member.
-    Foreign,
-    /// The node itself has its listed address, and another member does not.
-    Contradicting,
-    /// The client reaches the node under another address than its own, so addresses prove nothing.
-    Translated,
-    Equal,
-}
-
-fn fit(list: &Cluster, node: NodeId, members: &Cluster) -> ListFit {
-    let agrees =
-        |listed: &ClusterMember| members.replica(listed.node).is_ok_and(|own| own.clients == listed.clients);
-    let lacks_node = list.replicas.iter().any(|listed| members.replica(listed.node).is_err());
-    if list.replicas.iter().all(agrees) {
-        ListFit::Equal
-    } else if lacks_node {
-        ListFit::Foreign
-    } else if list.replica(node).is_ok_and(agrees) {
-        ListFit::Contradicting
-    } else {
-        ListFit::Translated
-    }
-}
-
-/// Returns the fit of a cluster whose nodes change. A list of any age fits, so former nodes and addresses count.
-fn fit_book(list: &Cluster, reply: &SurveyReply, book: &ClusterBook) -> ListFit {
-    let stated = |listed: &ClusterMember| {
-        let known =
-            book.entries.get(&listed.node)?.addresses().filter_map(|address| member_at(listed.node, address));
-        known.max_by_key(|known| known.clients == listed.clients)
-    };
-    let nodes = Cluster { replicas: list.replicas.iter().filter_map(stated).collect() };
-    // A listed spare may not have run yet. One equal address proves nothing, because that is the one a stranger took.
-    if nodes.replicas.len() > 1 && fit(&nodes, reply.expected, list) == ListFit::Equal {
-        return ListFit::Equal;
-    }
-    fit(list, reply.expected, &nodes)
-}
-
-fn rate(list: &Cluster, reply: &SurveyReply) -> ListFit {
-    let fit = match &reply.found.book {
-        Some(book) => fit_book(list, reply, book),
-        None => fit(list, reply.expected, &reply.found.founders),
-    };
-    // Another node counts only if it is the successor at that address.
-    if reply.node == reply.expected || fit == ListFit::Equal { fit } else { ListFit::Foreign }
-}
-
-/// Returns the cluster that the replies of some of the `listed` nodes show, and whether further ones can be skipped.
-fn choose<C: Copy + Eq>(replies: &[(C, ListFit)], listed: usize) -> Option<(C, bool)> {
-    let candidates = || replies.iter().filter(|(_, fit)| *fit != ListFit::Foreign);
-    let rank = |&(cluster, fit): &(C, ListFit)| {
-        (fit == ListFit::Equal, candidates().filter(|other| other.0 == cluster).count())
-    };
-    let best = candidates().max_by_key(|reply| (rank(reply), reply.1))?;
-    let is_tied = candidates().any(|other| other.0 != best.0 && rank(other) == rank(best));
-    let fits = best.1 != ListFit::Contradicting;
-    let has_majority = rank(best).1 > listed / 2;
-    (!is_tied && (fits || has_majority)).then_some((best.0, fits && has_majority))
-}
-
-/// Returns the index of a reply of the installation that a list stands for, and whether further replies can be skipped.
-fn choose_installation(list: &Cluster, replies: &[SurveyReply]) -> Option<(usize, bool)> {
-    let all = || replies.iter().map(|reply| &reply.found);
-    let rated = |reply: &SurveyReply| {
-        let own = &reply.found;
-        let is_rival =
-            |other: &NodeIntroduction| other.cluster == own.cluster && !other.has_same_installation(own);
-        // A founder that was formatted again does not count against the cluster that refuses it.
-        let is_outranked =
-            !own.lineage.is_formed && all().any(|other| is_rival(other) && other.lineage.is_formed);
-        let first = all().position(|other| other.has_same_installation(own)).filter(|_| !is_outranked)?;
-        Some((first, rate(list, reply)))
-    };
-    choose(&replies.iter().filter_map(rated).collect::<Vec<_>>(), list.replicas.len())
-}
-
-/// Returns a node of the installation that a list stands for, given all of its nodes that have responded.
-pub(crate) fn listed_cluster<'a>(list: &Cluster, replies: &'a [SurveyReply]) -> Option<&'a NodeIntroduction> {
-    choose_installation(list, replies).map(|(chosen, _)| &replies[chosen].found)
-}
-
-/// Returns a node of the latest generation of the installation of `first`, or why there is no such generation.
-pub(crate) fn latest_node<'a>(
-    first: &'a NodeIntroduction,
-    others: impl Iterator<Item = &'a NodeIntroduction>,
-) -> Result<&'a NodeIntroduction, String> {
-    let nodes: Vec<_> =
-        [first].into_iter().chain(others.filter(|other| other.has_same_installation(first))).collect();
-    let lineages: Vec<_> = nodes.iter().map(|node| &node.lineage).collect();
-    Ok(latest_generation(&lineages)?.map_or(first, |index| nodes[index]))
+pub(crate) struct ExpectedCluster {
+    /// The listed addresses for clients.
+    addresses: Vec<String>,
+    /// The same nodes with their ids, if the user has written those.
+    list: Option<Cluster>,
+    name: Option<String>,
 }
 
 impl ExpectedCluster {
-    /// Whether a node belongs to the client's cluster. A list has to be [resolved](identify) first.
-    pub(super) fn admit(&mut self, found: &NodeIntroduction) -> bool {
-        match self {
-            ExpectedCluster::Any => {
-                *self = ExpectedCluster::Known(found.cluster);
-                true
+    pub(crate) fn listed(list: Cluster) -> Self {
+        ExpectedCluster { list: Some(list.clone()), ..ExpectedCluster::at_defaults(&list) }
+    }
+
+    /// Expects a cluster at the addresses that apply without a list. It may have other nodes than those.
+    pub(crate) fn at_defaults(defaults: &Cluster) -> Self {
+        ExpectedCluster::at_addresses(defaults.replicas.iter().map(|node| node.clients.to_string()).collect())
+    }
+
+    pub(crate) fn at_addresses(addresses: Vec<String>) -> Self {
+        ExpectedCluster { addresses, list: None, name: None }
+    }
+
+    /// Expects what `--cluster` and `--name` state. The command asks the nodes of `asked`, also without the first flag.
+    #[cfg(feature = "serve")]
+    pub(crate) fn of_flags(given: Option<&Cluster>, asked: &Cluster, name: Option<&str>) -> Self {
+        ExpectedCluster { list: given.cloned(), ..ExpectedCluster::at_defaults(asked) }.with_name(name)
+    }
+
+    #[cfg(feature = "serve")]
+    pub(crate) fn with_name(self, name: Option<&str>) -> Self {
+        ExpectedCluster { name: name.map(str::to_owned), ..self }
+    }
+
+    pub(super) fn accepts_name(&self, found: &NodeIntroduction) -> bool {
+        self.name.is_none() || found.name == self.name
+    }
+
+    /// Returns a reply of the chosen cluster and generation, after the [further members](Self::further_members) were asked.
+    pub(crate) fn choose<'a>(&self, replies: &'a [SurveyReply]) -> Result<&'a SurveyReply, ChoiceRefusal> {
+        let with_members = |reply: &'a SurveyReply| SurveyedNode {
+            members: Some(reply.found.servers()),
+            ..self.surveyed(reply)
+        };
+        let nodes: Vec<_> = replies.iter().map(with_members).collect();
+        choose_cluster(&nodes, self.length(replies)).map(|chosen| &replies[chosen])
+    }
+
+    /// Returns the members that have to be asked too, because the choice depends on which generation has a majority.
+    pub(crate) fn further_members(&self, replies: &[SurveyReply]) -> Vec<ClusterMember> {
+        let nodes: Vec<_> = replies.iter().map(|reply| self.surveyed(reply)).collect();
+        let Err(ChoiceRefusal::UnknownIntent(..)) = choose_cluster(&nodes, self.length(replies)) else {
+            return Vec::new();
+        };
+        let mut further: Vec<ClusterMember> = Vec::new();
+        for member in replies.iter().flat_map(|reply| reply.found.addresses(reply.found.servers())) {
+            let address = member.clients.to_string();
+            if replies.iter().all(|reply| reply.address != address)
+                && further.iter().all(|known| known.clients != member.clients)
+            {
+                further.push(member);
             }
-            ExpectedCluster::Known(cluster) => *cluster == found.cluster,
-            ExpectedCluster::Named(name) => found.name.as_ref() == Some(name),
-            ExpectedCluster::Listed(_) => false,
+        }
+        further
+    }
+
+    /// Asks the other listed nodes after the first has replied, and returns one of the chosen cluster and generation.
+    pub(super) async fn identify<T: ClientRuntime>(
+        &self,
+        first: &SurveyReply,
+        dialer: &NodeDialer<T>,
+        deadline: Instant,
+    ) -> Result<NodeIntroduction, ChoiceRefusal> {
+        // The request needs the other half.
+        let halfway = || deadline - deadline.since(dialer.runtime.now()).over(2);
+        let others = self.addresses.iter().filter(|address| **address != first.address).cloned().collect();
+        let mut replies = vec![first.clone()];
+        let is_enough = |reply| {
+            replies.push(reply);
+            let nodes: Vec<_> = replies.iter().map(|reply| self.surveyed(reply)).collect();
+            is_settled(&nodes, self.length(&replies))
+        };
+        dialer.survey(others, halfway(), T::SURVEY_GRACE, is_enough).await;
+        let further =
+            self.further_members(&replies).iter().map(|member| member.clients.to_string()).collect();
+        let collect = |reply| {
+            replies.push(reply);
+            false
+        };
+        dialer.survey(further, halfway(), Duration::ZERO, collect).await;
+        self.choose(&replies).map(|chosen| chosen.found.clone())
+    }
+
+    /// Returns the number of listed nodes that could respond.
+    fn length(&self, replies: &[SurveyReply]) -> usize {
+        let internal =
+            replies.iter().map(|reply| reply.found.internal).reduce(PeerSet::and).unwrap_or_default();
+        // A node that serves no clients responds only to a backup.
+        let mute = internal.and_not(replies.iter().map(|reply| reply.node).collect());
+        self.list.as_ref().map_or(self.addresses.len(), |list| list.voters().and_not(mute).len())
+    }
+
+    fn surveyed<'a>(&self, reply: &'a SurveyReply) -> SurveyedNode<'a> {
+        let SurveyReply { address, node, found } = reply;
+        let mut entries = self.list.iter().flat_map(|list| &list.replicas);
+        let entry = entries.find(|entry| entry.clients.to_string() == *address);
+        // A rehearsal has the name of its original.
+        let is_named = self.name.is_some() && !is_separate(found);
+        // A node with another id counts only if it is the successor at that address.
+        let has_other_id =
+            !is_named && entry.is_some_and(|entry| entry.node != *node && !has_address(found, entry));
+        let confirms_list = if is_named {
+            Some(true)
+        } else {
+            self.list.as_ref().zip(entry).and_then(|(list, entry)| confirms_list(found, list, entry))
+        };
+        SurveyedNode {
+            address,
+            cluster: Some(found.cluster),
+            name: found.name.as_deref(),
+            lineage: &found.lineage,
+            is_listed: self.addresses.contains(address) && self.accepts_name(found) && !has_other_id,
+            confirms_list,
+            running: found.obstacle.is_none().then_some(*node),
+            members: None,
         }
     }
 }
 
-/// Asks the other listed nodes after the first has replied, and returns one of the cluster and the generation that
-/// the list means, or why that cannot be decided.
-pub(super) async fn identify<T: ClientRuntime>(
-    list: &Cluster,
-    first: &SurveyReply,
-    dialer: &NodeDialer<T>,
-    deadline: Instant,
-) -> Result<NodeIntroduction, String> {
-    // The request needs the other half.
-    let deadline = deadline - deadline.since(dialer.runtime.now()).over(2);
-    let others = list
-        .replicas
-        .iter()
-        .filter(|member| member.node != first.expected)
-        .map(|member| (member.node, member.clients.to_string()))
-        .collect();
-    let mut replies = vec![first.clone()];
-    let is_decided = |reply| {
-        replies.push(reply);
-        // After a restore, any further node may be of a successor or a rival.
-        let is_settled = replies
-            .iter()
-            .all(|reply| reply.found.lineage.generation.is_none() && reply.found.obstacle.is_none());
-        is_settled && matches!(choose_installation(list, &replies), Some((_, true)))
-    };
-    dialer.survey(others, deadline, is_decided).await;
-    let chosen = listed_cluster(list, &replies).ok_or_else(|| {
-        format!("it seems to belong to {}: correct the list, or give the cluster's name", first.found)
-    })?;
-    latest_node(chosen, replies.iter().map(|reply| &reply.found)).cloned()
+fn is_separate(found: &NodeIntroduction) -> bool {
+    found.lineage.intent() == Some(&RestoreIntent::Separate)
+}
+
+/// Whether the cluster of `found` has this node at this address. A list of any age is valid, so former addresses count,
+/// except in a separate installation: it has inherited those from its original.
+fn has_address(found: &NodeIntroduction, listed: &ClusterMember) -> bool {
+    let is_equal = |member: &ClusterMember| member.node == listed.node && member.clients == listed.clients;
+    match &found.book {
+        None => found.founders.replicas.iter().any(is_equal),
+        Some(book) if is_separate(found) => found.addresses(book.members).iter().any(is_equal),
+        Some(book) => book.entries.get(&listed.node).is_some_and(|entry| {
+            entry
+                .addresses()
+                .filter_map(|address| member_at(listed.node, address))
+                .any(|member| is_equal(&member))
+        }),
+    }
+}
+
+/// Returns whether `list` describes the cluster of `found`, which has responded at the address of `entry`.
+fn confirms_list(found: &NodeIntroduction, list: &Cluster, entry: &ClusterMember) -> Option<bool> {
+    let known =
+        found.book.as_ref().map_or(found.founders.voters(), |book| book.entries.keys().copied().collect());
+    // A listed spare may not have run yet, but the ids that a rehearsal lacks are probably those of its original.
+    let comparable = if is_separate(found) { list.voters() } else { list.voters().and(known) };
+    let equal = list.replicas.iter().filter(|listed| has_address(found, listed)).count();
+    // One equal address proves nothing, because that is the one which a stranger has taken.
+    if equal == list.replicas.len() || equal > 1.max(comparable.len() / 2) {
+        return Some(true);
+    }
+    // If the client reaches the node under another address than its own, as through a proxy, only the ids can differ.
+    (has_address(found, entry) || !list.voters().and_not(known).is_empty()).then_some(false)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::ListFit::{Contradicting, Equal, Foreign, Translated};
     use super::*;
+    use seedfast_boundary::NodeId;
+    use seedfast_runtime::identity::PlannedRestore;
 
-    #[test]
-    fn a_list_may_leave_nodes_out_or_translate_addresses() {
-        let members = "0=a:1,1=b:1".parse().unwrap();
-        let fits = ["0=a:1", "0=proxy:1,1=proxy:2", "0=a:1,1=c:1", "0=proxy:1,2=proxy:3"]
-            .map(|list| fit(&list.parse().unwrap(), NodeId(0), &members));
-        assert_eq!(fits, [Equal, Translated, Contradicting, Foreign]);
-    }
-
-    #[test]
-    fn a_list_may_have_former_nodes_former_addresses_and_future_spares() {
+    fn node_0() -> NodeIntroduction {
         let found = NodeIntroduction::decode(include_bytes!("../../tests/fixtures/introduction-1")).unwrap();
-        let reply = SurveyReply { expected: NodeId(0), node: NodeId(0), found };
-        let fits = ["0=a:7300,2=c:7300", "0=a:7300,1=b:7300,9=z:1", "0=a:7300,9=z:1", "0=a:7300,2=z:1"]
-            .map(|list| rate(&list.parse().unwrap(), &reply));
-        assert_eq!(fits, [Equal, Equal, Foreign, Contradicting]);
+        NodeIntroduction { internal: PeerSet::EMPTY, ..found }
+    }
+
+    /// Whether a client uses this node 0 while only the first address of the list responds.
+    fn is_used_alone(found: &NodeIntroduction, list: &str, name: Option<&str>) -> bool {
+        let expected = ExpectedCluster {
+            name: name.map(str::to_owned),
+            ..ExpectedCluster::listed(list.parse().unwrap())
+        };
+        let reply =
+            SurveyReply { address: expected.addresses[0].clone(), node: NodeId(0), found: found.clone() };
+        expected.choose(&[reply]).is_ok()
     }
 
     #[test]
-    fn equal_addresses_decide_before_the_number_of_nodes() {
-        let (ours, other) = (ClusterId(1), ClusterId(2));
-        for (replies, expected) in [
-            (&[(ours, Translated)][..], Some((ours, false))),
-            (&[(other, Contradicting)], None),
-            (&[(other, Foreign), (other, Foreign)], None),
-            (&[(other, Translated), (ours, Contradicting), (ours, Contradicting)], Some((ours, false))),
-            (&[(other, Equal), (ours, Equal)], None),
-            (&[(other, Equal), (ours, Equal), (ours, Equal)], Some((ours, true))),
-            (&[(other, Contradicting), (other, Contradicting), (ours, Equal)], Some((ours, false))),
-            (&[(ours, Contradicting), (ours, Contradicting)], Some((ours, false))),
+    fn a_list_may_have_former_nodes_former_addresses_future_spares_and_proxies() {
+        for (list, is_used) in [
+            ("0=a:7300", true),
+            ("0=a:7300,2=c:7300", true),
+            ("0=a:7300,1=b:7300,7=x:1,8=y:1,9=z:1", true),
+            ("0=proxy:1,1=proxy:2", true),
+            ("0=proxy:1,9=proxy:2", false),
+            ("0=a:7300,9=z:1", false),
+            ("0=a:7300,2=z:1", false),
+            ("1=a:7300", false),
         ] {
-            assert_eq!(choose(replies, 3), expected, "{replies:?}");
+            assert_eq!(is_used_alone(&node_0(), list, None), is_used, "{list}");
         }
+    }
+
+    #[test]
+    fn neither_its_former_addresses_nor_its_name_let_a_rehearsal_stand_for_a_list() {
+        let original = NodeIntroduction { name: Some("live".into()), ..node_0() };
+        let mut drill = original.clone();
+        let members = PeerSet::first(3);
+        let planned = PlannedRestore {
+            name: "drill".into(),
+            intent: RestoreIntent::Separate,
+            time: 1,
+            source: 0,
+            members,
+        };
+        drill.lineage.generation = Some(original.lineage.plan_restore(planned).unwrap());
+        let book = drill.book.as_mut().unwrap();
+        book.members = members;
+        for (NodeId(node), entry) in &mut book.entries {
+            entry.move_to(&format!("drill{node}:7300"), 9);
+        }
+        for name in [None, Some("live")] {
+            for (list, is_used) in [
+                ("0=drill0:7300,1=drill1:7300,2=drill2:7300", true),
+                ("0=drill0:7300,1=drill1:7300", true),
+                ("0=drill0:7300,1=b:7300", false),
+                ("0=drill0:7300,1=b:7300,2=c:7300", false),
+                ("0=proxy:1,1=proxy:2,2=proxy:3", false),
+            ] {
+                assert_eq!(is_used_alone(&drill, list, name), is_used, "{list}");
+            }
+        }
+        assert!(is_used_alone(&original, "0=a:7300,2=z:1", Some("live")));
+        assert!(!is_used_alone(&original, "0=a:7300", Some("other")));
     }
 }

@@ -27,12 +27,12 @@ pub use self::tokio::TokioClient;
 #[cfg(feature = "serve")]
 pub use blocking::Client;
 pub(crate) use connection::NodeDialer;
+pub(crate) use identity::ExpectedCluster;
 pub(crate) use socket::ClientRuntime;
 #[cfg(feature = "serve")]
 pub(crate) use {
     blocking::{BlockingRuntime, block_on},
     connection::{ConnectFailure, SurveyReply},
-    identity::{latest_node, listed_cluster},
     status::ask_for_status,
 };
 #[cfg(feature = "sim")]
@@ -43,7 +43,6 @@ pub(crate) use {
 
 use crate::retry::ATTEMPT_TIMEOUT;
 use call::RetryingCall;
-use identity::ExpectedCluster;
 #[cfg(not(feature = "serve"))]
 use plain as access;
 use routes::ClientRoutes;
@@ -75,7 +74,7 @@ impl<T: ClientRuntime> ClientCore<T> {
         cluster: Cluster,
         given: Option<Cluster>,
     ) -> Self {
-        let expected = given.map_or(ExpectedCluster::Any, ExpectedCluster::Listed);
+        let expected = given.map_or_else(|| ExpectedCluster::at_defaults(&cluster), ExpectedCluster::listed);
         ClientCore {
             dialer: NodeDialer::new(runtime, protocol, access::Access::default()),
             shapes,

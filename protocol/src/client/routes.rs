@@ -7,13 +7,15 @@ use super::socket::ClientRuntime;
 use crate::stack::book::ClusterBook;
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::members::member_at;
-use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_boundary::{ClusterId, NodeId, PeerSet};
 use seedfast_runtime::cluster::Cluster;
 use seedfast_runtime::identity::{ClusterLineage, FollowedLineage, LineageAdmission};
 use std::collections::BTreeMap;
 
 pub(super) struct ClientRoutes<T: ClientRuntime> {
     pub(super) expected: ExpectedCluster,
+    /// The id of the cluster that the client has chosen.
+    pub(super) cluster: Option<ClusterId>,
     pub(super) lineage: FollowedLineage,
     /// The node at which the next call begins.
     pub(super) next: NodeId,
@@ -33,6 +35,7 @@ impl<T: ClientRuntime> ClientRoutes<T> {
     pub(super) fn new(list: Cluster, expected: ExpectedCluster) -> Self {
         ClientRoutes {
             expected,
+            cluster: None,
             lineage: FollowedLineage::default(),
             next: list.replicas[0].node,
             list,
@@ -45,13 +48,14 @@ impl<T: ClientRuntime> ClientRoutes<T> {
 
     /// Returns a copy for a client with other credentials or sockets.
     pub(super) fn without_connections<U: ClientRuntime>(&self) -> ClientRoutes<U> {
-        let ClientRoutes { next, internal, by_book, .. } = *self;
+        let ClientRoutes { cluster, next, internal, by_book, .. } = *self;
         ClientRoutes {
             expected: self.expected.clone(),
             lineage: self.lineage.clone(),
             list: self.list.clone(),
             book: self.book.clone(),
             idle: BTreeMap::new(),
+            cluster,
             next,
             internal,
             by_book,
@@ -86,6 +90,34 @@ impl<T: ClientRuntime> ClientRoutes<T> {
         self.by_book = if is_listed { self.by_book.with(node) } else { self.by_book.without(node) };
     }
 
+    /// Whether the client has to choose its cluster before it uses this node.
+    pub(super) fn needs_choice(&self, found: &NodeIntroduction) -> bool {
+        self.expected.accepts_name(found) && self.lineage.needs_choice(&found.lineage)
+    }
+
+    /// Takes the result of a choice, unless a concurrent call has decided meanwhile.
+    pub(super) fn choose(&mut self, chosen: &NodeIntroduction) {
+        if !self.needs_choice(chosen) {
+            return;
+        }
+        let restores = self.lineage.restores();
+        self.cluster = Some(chosen.cluster);
+        self.lineage.choose(&chosen.lineage);
+        if self.lineage.restores() > restores {
+            self.forget_nodes();
+        }
+        if chosen.lineage.generation.is_some() {
+            // The list may have stale nodes under the ids of the restored ones.
+            self.learn(chosen);
+        }
+    }
+
+    /// Notes that a node has completed a request, so that the next call begins there.
+    pub(super) fn note_served(&mut self, node: NodeId) {
+        self.next = node;
+        self.lineage.note_served();
+    }
+
     /// Checks the installation and the generation of a node.
     pub(super) fn admit(&mut self, found: &ClusterLineage) -> LineageAdmission {
         let restores = self.lineage.restores();
@@ -114,11 +146,8 @@ impl<T: ClientRuntime> ClientRoutes<T> {
     }
 
     /// Returns every address of these nodes.
-    pub(super) fn all_addresses(&self, nodes: PeerSet) -> Vec<(NodeId, String)> {
-        nodes
-            .iter()
-            .flat_map(|node| self.addresses(node).into_iter().map(move |address| (node, address)))
-            .collect()
+    pub(super) fn all_addresses(&self, nodes: PeerSet) -> Vec<String> {
+        nodes.iter().flat_map(|node| self.addresses(node)).collect()
     }
 
     /// Whether the node of a connection belongs to the generation that the client follows.

@@ -2,6 +2,7 @@
 
 use super::connection::SurveyQuery;
 use seedfast_boundary::{Duration, Instant, NodeId};
+use seedfast_runtime::identity::SURVEY_GRACE;
 use std::io::{self, ErrorKind};
 
 /// Something that happens within a call, and that its result does not show.
@@ -19,6 +20,9 @@ pub(crate) enum CallEvent<'a> {
 /// What a client runs on: threads, Tokio, or the simulated world.
 pub(crate) trait ClientRuntime: Clone + 'static {
     type Socket: ClientSocket;
+
+    /// The time for which a new client waits for the nodes beyond a majority of its list.
+    const SURVEY_GRACE: Duration = SURVEY_GRACE;
 
     /// Reads a monotonic clock.
     fn now(&self) -> Instant;

@@ -7,7 +7,7 @@ use super::addresses::check_declared;
 use super::data::{InitialState, JoinedNode, NodeIdentity};
 use super::members;
 use super::options::FormatNodeArgs;
-use crate::client::{BlockingRuntime, ConnectFailure, NodeDialer};
+use crate::client::{BlockingRuntime, ConnectFailure, ExpectedCluster, NodeDialer, SurveyReply};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::retry::ATTEMPT_TIMEOUT;
 use crate::stack::introduction::NodeIntroduction;
@@ -18,7 +18,7 @@ use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_node::access::Access;
 use seedfast_node::cluster::HostPort;
 use seedfast_node::exit_error::ExitError;
-use seedfast_runtime::identity::{IdentityRecord, LineageRelation};
+use seedfast_runtime::identity::{ChoiceRefusal, IdentityRecord, LineageRelation, client_relation};
 use seedfast_runtime::journal::DeviceOrigin;
 use std::path::PathBuf;
 use std::thread;
@@ -59,27 +59,50 @@ impl JoinArgs {
         }
     }
 
-    /// Returns the introduction of the first listed node that responds.
-    fn ask(&self, dialer: &NodeDialer<BlockingRuntime>) -> Result<NodeIntroduction, String> {
+    /// Returns the introduction of a running node of the cluster that a client would choose from the contacts.
+    fn ask(
+        &self,
+        dialer: &NodeDialer<BlockingRuntime>,
+        name: Option<&str>,
+    ) -> Result<NodeIntroduction, String> {
         let deadline = Instant::now() + self.timeout;
+        let contacts: Vec<_> = self.join.iter().chain(&self.rejoin).map(HostPort::to_string).collect();
+        let expected = ExpectedCluster::at_addresses(contacts.clone()).with_name(name);
         loop {
-            let (mut reasons, mut may_recover) = (Vec::new(), false);
-            for contact in self.join.iter().chain(&self.rejoin) {
-                let timeout = self.timeout.min(ATTEMPT_TIMEOUT.into());
-                let why = match dialer.ask(&contact.to_string(), timeout, timeout) {
-                    Ok((_, NodeIntroduction { obstacle: Some(why), lineage, .. })) => {
-                        may_recover |= !lineage.is_formed;
+            let (mut replies, mut reasons, mut may_recover) = (Vec::new(), Vec::new(), false);
+            for (contact, reply) in contacts.iter().zip(self.ask_all(dialer, &contacts)) {
+                let why = match reply {
+                    Ok(reply) => {
+                        may_recover |= !reply.found.lineage.is_formed;
+                        let why = check_contact(&reply.found, name).err();
+                        replies.push(reply);
                         why
                     }
-                    Ok((_, introduction)) if introduction.book.is_some() => return Ok(introduction),
-                    Ok(_) => "its build has fixed members: upgrade all nodes first".to_owned(),
-                    Err(ConnectFailure::Rejected(why)) => why,
+                    Err(ConnectFailure::Rejected(why)) => Some(why),
                     Err(ConnectFailure::Unreachable(why)) => {
                         may_recover = true;
-                        format!("{why}: name a running node by its address for peers")
+                        Some(format!("{why}: name a running node by its address for peers"))
                     }
                 };
-                reasons.push(format!("the node with clients at {contact}: {why}"));
+                reasons.extend(why.map(|why| format!("the node with clients at {contact}: {why}")));
+            }
+            let further: Vec<_> =
+                expected.further_members(&replies).iter().map(|member| member.clients.to_string()).collect();
+            replies.extend(self.ask_all(dialer, &further).into_iter().flatten());
+            match expected.choose(&replies) {
+                Ok(SurveyReply { found: chosen, .. }) => {
+                    let is_usable = |found: &&NodeIntroduction| {
+                        found.cluster == chosen.cluster
+                            && client_relation(&chosen.lineage, &found.lineage) == LineageRelation::Same
+                            && check_contact(found, name).is_ok()
+                    };
+                    if let Some(found) = replies.iter().map(|reply| &reply.found).find(is_usable) {
+                        return Ok(found.clone());
+                    }
+                }
+                // The reasons explain that for each contact.
+                Err(ChoiceRefusal::NoListedNode) => {}
+                Err(why) => reasons.insert(0, why.to_string()),
             }
             if !may_recover || Instant::now() >= deadline {
                 return Err(reasons.join("; "));
@@ -87,6 +110,37 @@ impl JoinArgs {
             thread::sleep(RETRY_DELAY);
         }
     }
+
+    /// Asks the nodes at these addresses at once, so that one which hangs delays no other.
+    fn ask_all(
+        &self,
+        dialer: &NodeDialer<BlockingRuntime>,
+        addresses: &[String],
+    ) -> Vec<Result<SurveyReply, ConnectFailure>> {
+        let timeout = self.timeout.min(ATTEMPT_TIMEOUT.into());
+        let ask = |address: &String| {
+            let (node, found) = dialer.ask(address, timeout, timeout)?;
+            Ok(SurveyReply { address: address.clone(), node, found })
+        };
+        thread::scope(|scope| {
+            let threads: Vec<_> = addresses.iter().map(|address| scope.spawn(move || ask(address))).collect();
+            threads.into_iter().map(|thread| thread.join().expect("it does not panic")).collect()
+        })
+    }
+}
+
+/// Checks that a new node can take its identity from this one.
+fn check_contact(found: &NodeIntroduction, name: Option<&str>) -> Result<(), String> {
+    if let Some(name) = name.filter(|name| found.name.as_deref() != Some(name)) {
+        return Err(format!("it belongs to {found}, and not to `{name}`: check its address"));
+    }
+    if let Some(why) = &found.obstacle {
+        return Err(why.clone());
+    }
+    if found.book.is_none() {
+        return Err("its build has fixed members: upgrade all nodes first".to_owned());
+    }
+    Ok(())
 }
 
 /// Returns the identity of the new node, and what it takes from the cluster.
@@ -99,12 +153,7 @@ pub(super) fn prepare(
     check_declared(definition, origin)?;
     let access = Access::from_files(running.tls_ca.as_deref(), running.password_file.as_deref());
     let dialer = NodeDialer::new(BlockingRuntime, definition.name, access.map_err(ExitError::usage)?);
-    let found = running.ask(&dialer).map_err(ExitError::usage)?;
-    if let Some(name) = name.as_ref().filter(|_| *name != found.name) {
-        return Err(ExitError::usage(format!(
-            "the running node belongs to {found}, and not to `{name}`: check its address"
-        )));
-    }
+    let found = running.ask(&dialer, name.as_deref()).map_err(ExitError::usage)?;
     members::check(definition, &found.founders)?;
     let mut book = found.book.unwrap_or_default();
     // A restore clears the journals, and every spare that has run has a version.

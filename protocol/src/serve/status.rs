@@ -4,7 +4,7 @@
 use super::health::NodeStatus;
 use super::members;
 use super::options::StatusArgs;
-use crate::client::{SurveyReply, ask_for_status, latest_node, listed_cluster};
+use crate::client::{ExpectedCluster, SurveyReply, ask_for_status};
 use crate::definition::ProtocolDefinition;
 use crate::stack::introduction::NodeIntroduction;
 use seedfast_boundary::{NodeId, PeerSet, one_line};
@@ -12,7 +12,9 @@ use seedfast_node::access::Access;
 use seedfast_node::cluster::{Cluster, ClusterMember};
 use seedfast_node::exit_error::ExitError;
 use seedfast_node::shell::print_line;
-use seedfast_runtime::identity::LineageRelation;
+use seedfast_runtime::identity::{
+    ChoiceRefusal, LineageRelation, client_relation, describe_to_client, may_replace,
+};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -28,12 +30,15 @@ struct StatusSurvey<'a> {
     definition: &'a ProtocolDefinition,
     options: &'a StatusArgs,
     access: Access,
+    expected: ExpectedCluster,
     asked: Vec<ClusterMember>,
+    /// The introductions from all addresses, also those of other clusters and generations.
+    introductions: Vec<SurveyReply>,
     replies: BTreeMap<NodeId, (ClusterMember, StatusReply)>,
     /// A node of the cluster and the generation that are reported.
     reference: Option<NodeIntroduction>,
-    /// Why clients follow no generation.
-    rivalry: Option<String>,
+    /// Why clients use no cluster.
+    refusal: Option<ChoiceRefusal>,
     stale: Vec<StaleNode>,
 }
 
@@ -59,8 +64,8 @@ struct ClusterOverview<'a> {
     ready: bool,
     nodes: Vec<NodeOverview<'a>>,
     stale: &'a [StaleNode],
-    /// Names two running generations of which neither replaces the other.
-    rivalry: Option<&'a str>,
+    /// Names the running installations or generations between which clients cannot choose.
+    rivalry: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -90,21 +95,17 @@ pub(super) fn run(definition: &ProtocolDefinition, options: &StatusArgs) -> Resu
         definition,
         options,
         access,
+        expected: ExpectedCluster::of_flags(options.cluster.as_ref(), &list, options.name.as_deref()),
         asked: Vec::new(),
+        introductions: Vec::new(),
         replies: BTreeMap::new(),
         reference: None,
-        rivalry: None,
+        refusal: None,
         stale: Vec::new(),
     };
     survey.ask(list.replicas.clone());
-    survey.reference = survey.choose_cluster();
     survey.keep_to_cluster();
-    while let Some((introduction, report)) = survey.newest()
-        && survey.ask(
-            introduction
-                .addresses(report.members.or(report.connected).with(options.id.unwrap_or(report.node))),
-        )
-    {
+    while survey.ask(survey.named_members()) {
         survey.keep_to_cluster();
     }
     survey.compare_passwords();
@@ -116,7 +117,9 @@ pub(super) fn run(definition: &ProtocolDefinition, options: &StatusArgs) -> Resu
     }
     Ok(match overview.ready {
         true => ExitCode::SUCCESS,
-        false if overview.nodes.iter().any(|node| node.reachable) => NOT_ALL_READY.into(),
+        false if overview.rivalry.is_some() || overview.nodes.iter().any(|node| node.reachable) => {
+            NOT_ALL_READY.into()
+        }
         false => NO_RESPONSE.into(),
     })
 }
@@ -129,29 +132,57 @@ impl StatusSurvey<'_> {
                 && !self.asked.contains(member)
                 && !matches!(self.replies.get(&member.node), Some((_, Ok(_))))
         });
-        let (access, protocol, timeout) = (&self.access, self.definition.name, self.options.timeout);
         let mut successors = Vec::new();
-        thread::scope(|scope| {
-            let ask =
-                |member| scope.spawn(move || ask_for_status::<NodeStatus>(access, member, protocol, timeout));
-            let threads: Vec<_> = nodes.iter().map(ask).collect();
-            for (member, thread) in nodes.iter().zip(threads) {
-                let mut reply = thread.join().expect("it does not panic");
-                // A node that has taken over the address still leads to the members.
-                if let Ok((_, NodeStatus { node, .. })) = reply
-                    && node != member.node
-                {
-                    let why = format!("node {} has this address", node.0);
-                    successors.push((node, (member.clone(), std::mem::replace(&mut reply, Err(why)))));
-                }
-                self.replies.insert(member.node, (member.clone(), reply));
+        for (member, mut reply) in nodes.iter().zip(self.fetch(&nodes)) {
+            // A node that has taken over the address still leads to the members.
+            if let Ok((_, NodeStatus { node, .. })) = reply
+                && node != member.node
+            {
+                let why = format!("node {} has this address", node.0);
+                successors.push((node, (member.clone(), std::mem::replace(&mut reply, Err(why)))));
             }
-        });
-        for (node, reply) in successors {
-            self.replies.entry(node).or_insert(reply);
+            self.note_introduction(member, &reply);
+            self.replies.insert(member.node, (member.clone(), reply));
+        }
+        let are_listed = self.asked.is_empty();
+        for (node, (member, reply)) in successors {
+            // An unlisted node must not displace the one that was asked under its id.
+            if are_listed || !self.replies.contains_key(&node) {
+                self.note_introduction(&member, &reply);
+            }
+            self.replies.entry(node).or_insert((member, reply));
         }
         self.asked.extend_from_slice(&nodes);
         !nodes.is_empty()
+    }
+
+    /// Asks these nodes at once.
+    fn fetch(&self, nodes: &[ClusterMember]) -> Vec<StatusReply> {
+        let (access, protocol, timeout) = (&self.access, self.definition.name, self.options.timeout);
+        thread::scope(|scope| {
+            let ask = |member| scope.spawn(move || ask_for_status(access, member, protocol, timeout));
+            let threads: Vec<_> = nodes.iter().map(ask).collect();
+            threads.into_iter().map(|thread| thread.join().expect("it does not panic")).collect()
+        })
+    }
+
+    fn note_introduction(&mut self, asked: &ClusterMember, reply: &StatusReply) {
+        let address = asked.clients.to_string();
+        if let Ok((found, report)) = reply
+            && self.introductions.iter().all(|known| known.address != address)
+        {
+            self.introductions.push(SurveyReply { address, node: report.node, found: found.clone() });
+        }
+    }
+
+    /// Returns the nodes that the chosen cluster names.
+    fn named_members(&self) -> Vec<ClusterMember> {
+        match self.newest() {
+            Some((found, report)) => found
+                .addresses(report.members.or(report.connected).with(self.options.id.unwrap_or(report.node))),
+            // A stale node has had the id of the only one that responded.
+            None => self.reference.iter().flat_map(|found| found.addresses(found.servers())).collect(),
+        }
     }
 
     fn reports(&self) -> impl Iterator<Item = &(NodeIntroduction, NodeStatus)> {
@@ -162,42 +193,42 @@ impl StatusSurvey<'_> {
         self.reports().max_by_key(|(_, report)| report.members_version)
     }
 
-    /// Returns the cluster that `call` would use with these flags.
-    fn choose_cluster(&self) -> Option<NodeIntroduction> {
-        let mut found = self.replies.iter().filter_map(|(node, (asked, reply))| {
-            Some(SurveyReply { expected: asked.node, node: *node, found: reply.as_ref().ok()?.0.clone() })
-        });
-        match (&self.options.name, &self.options.cluster) {
-            (None, Some(list)) => listed_cluster(list, &found.collect::<Vec<_>>()).cloned(),
-            (name, _) => {
-                found.find(|reply| name.is_none() || reply.found.name == *name).map(|reply| reply.found)
-            }
+    /// Returns a node of the cluster that `call` would use with these flags.
+    fn choose_cluster(&mut self) -> Result<NodeIntroduction, ChoiceRefusal> {
+        let further = self.expected.further_members(&self.introductions);
+        for (member, reply) in further.iter().zip(self.fetch(&further)) {
+            self.note_introduction(member, &reply);
         }
+        self.expected.choose(&self.introductions).map(|chosen| chosen.found.clone())
     }
 
     /// Sets aside the replies of other clusters, and those of other generations than the latest.
     fn keep_to_cluster(&mut self) {
-        let found = self.reports().map(|(found, _)| found);
-        match self.reference.as_ref().map(|first| latest_node(first, found).cloned()).transpose() {
-            Ok(latest) => self.reference = latest,
-            Err(why) => self.rivalry = Some(why),
-        }
+        self.refusal = self.choose_cluster().map(|chosen| self.reference = Some(chosen)).err();
         let mut their_peers = Vec::new();
         for (asked, reply) in self.replies.values_mut() {
             let Ok((found, report)) = reply else { continue };
             let Some(own) = self.reference.as_ref().filter(|own| own.cluster == found.cluster) else {
-                *reply = Err(format!("it belongs to {found}: check --cluster and --name"));
+                *reply = Err(match &self.refusal {
+                    Some(why @ ChoiceRefusal::Minority(_)) => why.to_string(),
+                    Some(ChoiceRefusal::NoListedNode) | None => {
+                        format!("it belongs to {found}: check --cluster and --name")
+                    }
+                    Some(_) => format!("clients do not use it (generation: {})", found.lineage.quoted_name()),
+                });
                 continue;
             };
-            let reason = format!("it belongs to {}", own.lineage.describe(&found.lineage));
-            match own.lineage.relation(&found.lineage) {
+            let reason = format!("it belongs to {}", describe_to_client(&own.lineage, &found.lineage));
+            let is_stale = match client_relation(&own.lineage, &found.lineage) {
                 LineageRelation::Same => continue,
-                LineageRelation::OtherInstallation | LineageRelation::Rival => {}
-                LineageRelation::Predecessor | LineageRelation::Successor => {
-                    their_peers.extend(found.addresses(report.connected));
-                    let address = asked.clients.to_string();
-                    self.stale.push(StaleNode { node: report.node, address, reason: reason.clone() });
-                }
+                LineageRelation::OtherInstallation => false,
+                LineageRelation::Rival => may_replace(&own.lineage, &found.lineage),
+                LineageRelation::Predecessor | LineageRelation::Successor => true,
+            };
+            if is_stale {
+                their_peers.extend(found.addresses(report.connected));
+                let address = asked.clients.to_string();
+                self.stale.push(StaleNode { node: report.node, address, reason: reason.clone() });
             }
             *reply = Err(reason);
         }
@@ -229,6 +260,10 @@ impl StatusSurvey<'_> {
         let shown = self.options.id.map_or(members.or(responding), PeerSet::one);
         let required = self.options.id.map_or(members, PeerSet::one);
         let nodes: Vec<_> = shown.iter().map(|node| self.node(node, members.contains(node))).collect();
+        let rivalry = match &self.refusal {
+            None | Some(ChoiceRefusal::NoListedNode | ChoiceRefusal::Minority(_)) => None,
+            Some(why) => Some(why.to_string()),
+        };
         ClusterOverview {
             protocol: self.definition.name,
             cluster: newest.map(|(found, _)| format!("{:032x}", found.cluster.0)),
@@ -236,11 +271,10 @@ impl StatusSurvey<'_> {
             generation: newest.and_then(|(found, _)| Some(found.lineage.generation.as_ref()?.name())),
             members,
             members_version: newest.map(|(_, report)| report.members_version),
-            ready: self.rivalry.is_none()
-                && nodes.iter().all(|node| node.ready || !required.contains(node.node)),
+            ready: rivalry.is_none() && nodes.iter().all(|node| node.ready || !required.contains(node.node)),
             nodes,
             stale: &self.stale,
-            rivalry: self.rivalry.as_deref(),
+            rivalry,
         }
     }
 
@@ -266,11 +300,11 @@ impl ClusterOverview<'_> {
         for node in &self.nodes {
             node.lines(self.members).iter().for_each(|line| print_line(one_line(line)));
         }
+        self.rivalry.iter().for_each(|why| print_line(one_line(why)));
         if with_summary {
             for StaleNode { node: NodeId(node), address, reason } in self.stale {
                 print_line(one_line(&format!("node {node} ({address}): stale, because {reason}: stop it")));
             }
-            self.rivalry.iter().for_each(|why| print_line(one_line(why)));
             if let Some(name) = self.generation {
                 print_line(one_line(&format!("generation: {name}")));
             }

@@ -7,7 +7,7 @@ use super::book::ClusterBook;
 use super::members::{address_of, member_at};
 use seedfast_boundary::{ClusterId, PeerSet};
 use seedfast_runtime::cluster::{Cluster, ClusterMember};
-use seedfast_runtime::identity::{ClusterLineage, LineageRelation, line, parse_node};
+use seedfast_runtime::identity::{ClusterLineage, line, parse_node};
 use seedfast_typed::TypeShapes;
 use std::fmt;
 
@@ -50,10 +50,9 @@ impl NodeIntroduction {
         Some(ClusterBook { members: PeerSet::EMPTY, ..ClusterBook::of_founders(addresses) })
     }
 
-    /// Whether both nodes belong to one installation of a cluster, in any generation.
-    pub(crate) fn has_same_installation(&self, other: &NodeIntroduction) -> bool {
-        self.cluster == other.cluster
-            && self.lineage.relation(&other.lineage) != LineageRelation::OtherInstallation
+    /// Returns the members that serve clients, as far as this node knows them.
+    pub(crate) fn servers(&self) -> PeerSet {
+        self.book.as_ref().map_or(self.founders.voters(), |book| book.members).and_not(self.internal)
     }
 
     pub(crate) fn encode(&self) -> String {

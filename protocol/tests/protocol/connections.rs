@@ -182,7 +182,8 @@ fn a_client_does_not_use_another_cluster_at_an_address_of_its_own() {
     let stranger = site.serve(0, "");
     site.expect("call Senders --cluster CLUSTER --timeout 1s", 1, "not executed");
     let _own = site.serve(1, "");
-    site.expect("call Senders --cluster CLUSTER -v", 0, "node 1 responded");
+    let refusal = site.expect("call Senders --cluster CLUSTER --timeout 3s", 1, "several installations");
+    assert!(refusal.contains("the cluster `staging`") && refusal.contains("a cluster ("), "{refusal}");
     site.expect("call Senders --cluster CLUSTER --id 0 --name live", 1, "another cluster (`staging`");
     site.expect("call Senders --cluster CLUSTER -v --name staging", 0, "node 0 responded");
 

@@ -316,6 +316,8 @@ fn a_client_that_begins_at_a_stale_majority_finds_the_rescued_node() {
         "its cluster has been restored as `rescued`",
     );
 
+    club.expect("status --cluster CLUSTER --timeout 60s", 0, "generation: rescued");
+
     let mut clients = [club.client("CLUSTER"), club.client("CLUSTER").with_cluster_name("live")];
     for client in &mut clients {
         assert_eq!(client.call(&Echo(1)), number(1));

@@ -3,9 +3,10 @@
 //! Only a lineage that has formed binds the client. Any other may be of a founder that was formatted again, or of one node
 //! that was restored by mistake.
 
+use super::choice::{client_relation, latest_generation, may_replace};
 use super::lineage::{ClusterLineage, LineageRelation};
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 /// The lineage whose nodes a client uses.
@@ -13,6 +14,8 @@ use alloc::vec::Vec;
 pub struct FollowedLineage {
     present: Option<ClusterLineage>,
     changes: usize,
+    /// Whether a request of the client has been completed.
+    was_served: bool,
 }
 
 /// Whether a client may use a node.
@@ -29,29 +32,15 @@ pub enum LineageAdmission {
     Refused(String),
 }
 
-/// Returns the index of a node of the generation that a client has to use, among nodes of one installation. A formed
-/// generation goes before all others. It returns `Ok(None)` without any node.
-///
-/// # Errors
-/// There are two generations of which neither replaces the other.
-pub fn latest_generation(found: &[&ClusterLineage]) -> Result<Option<usize>, String> {
-    let formed = || found.iter().enumerate().filter(|(_, lineage)| lineage.is_formed);
-    let is_replaced =
-        |own: &ClusterLineage| formed().any(|(_, other)| own.relation(other) == LineageRelation::Successor);
-    let Some((index, best)) = formed().min_by_key(|(_, own)| is_replaced(own)) else {
-        return Ok((!found.is_empty()).then_some(0));
-    };
-    // If several generations replace each other in a circle, all of them are rivals.
-    let is_rival = |other: &ClusterLineage| {
-        best.relation(other) != LineageRelation::Same && (!is_replaced(other) || is_replaced(best))
-    };
-    match formed().find(|(_, other)| is_rival(other)) {
-        None => Ok(Some(index)),
-        Some((_, rival)) => Err(format!(
-            "two generations of the cluster are running, {} and {}, and neither replaces the other: stop the nodes of one",
-            best.quoted_name(),
-            rival.quoted_name()
-        )),
+/// Returns what `other` belongs to for a client of `own`, as the object of a sentence.
+pub fn describe_to_client(own: &ClusterLineage, other: &ClusterLineage) -> String {
+    if may_replace(own, other) {
+        let (ours, theirs) = (own.quoted_name(), other.quoted_name());
+        format!("an earlier generation of this cluster ({theirs}, not {ours}), unless {ours} is a rehearsal")
+    } else if client_relation(own, other) == own.relation(other) {
+        own.describe(other)
+    } else {
+        "another installation".into()
     }
 }
 
@@ -61,16 +50,38 @@ impl FollowedLineage {
         self.changes
     }
 
+    /// Whether the client has to [choose its cluster](super::choose_cluster) before it uses this node. Until it is served,
+    /// it may have reached only a stale node.
+    pub fn needs_choice(&self, found: &ClusterLineage) -> bool {
+        self.present
+            .as_ref()
+            .is_none_or(|present| !present.is_formed || (!self.was_served && may_replace(found, present)))
+    }
+
+    /// Takes the result of a choice, if that is still needed.
+    pub fn choose(&mut self, chosen: &ClusterLineage) {
+        if self.needs_choice(chosen)
+            && let Some(former) = self.present.replace(chosen.clone())
+        {
+            self.changes += usize::from(client_relation(&former, chosen) != LineageRelation::Same);
+        }
+    }
+
+    /// Notes that a request has been completed. From then on, the client leaves its generation only for a successor.
+    pub fn note_served(&mut self) {
+        self.was_served = true;
+    }
+
     /// Decides on a node. The first one that has formed binds the client.
     pub fn admit(&mut self, found: &ClusterLineage) -> LineageAdmission {
         let present = self.present.get_or_insert_with(|| found.clone());
-        let relation = present.relation(found);
+        let relation = client_relation(present, found);
         if found.is_formed && !present.is_formed {
             *present = found.clone();
             self.changes += usize::from(relation != LineageRelation::Same);
             return LineageAdmission::Admitted;
         }
-        let belongs = |advice| format!("it belongs to {}{advice}", present.describe(found));
+        let belongs = |advice| format!("it belongs to {}{advice}", describe_to_client(present, found));
         match relation {
             LineageRelation::Same => {
                 // A founder that has met no other could be of any installation.
@@ -103,7 +114,10 @@ impl FollowedLineage {
         };
         let (indexes, successors): (Vec<_>, Vec<_>) =
             found.iter().copied().enumerate().filter(|(_, other)| is_successor(other)).unzip();
-        let Some(latest) = latest_generation(&successors)? else { return Ok(None) };
+        if successors.is_empty() {
+            return Ok(None);
+        }
+        let latest = latest_generation(&successors).map_err(|why| why.to_string())?;
         self.present = Some(successors[latest].clone());
         self.changes += 1;
         Ok(Some(indexes[latest]))

@@ -3,9 +3,10 @@
 //! - `lineage`: the founding of a cluster, and the generations that restores begin
 //! - `history`: the starts of one data directory, and what its peers have seen of them
 //! - `record`: what a node stores of both; `claim`: what it states to its peers
-//! - `guard` applies the rules to a running node, and `following` to a client
+//! - `guard` applies the rules to a running node, `choice` to a new client, and `following` to a running one
 //! - `fields`: the lines of text in which all of that is written
 
+mod choice;
 mod claim;
 mod fields;
 mod following;
@@ -16,9 +17,12 @@ mod record;
 #[cfg(test)]
 mod tests;
 
+pub use choice::{
+    ChoiceRefusal, SURVEY_GRACE, SurveyedNode, choose_cluster, client_relation, is_settled, may_replace,
+};
 pub use claim::IdentityClaim;
 pub use fields::{line, parse_journal, parse_node, write_journal};
-pub use following::{FollowedLineage, LineageAdmission, latest_generation};
+pub use following::{FollowedLineage, LineageAdmission, describe_to_client};
 pub use guard::{GuardedNode, IdentityGuard, RecordStore};
 pub use history::{DirectoryHistory, HistoryMark};
 pub use lineage::{

@@ -1,5 +1,7 @@
 //! Restores, reverted machines and empty disks, after which a cluster would otherwise lose acknowledged writes.
 
+mod clients;
+
 use crate::nodes::{RealNodes, free_address};
 use crate::{PATIENCE, RAFT, connect, repeat_until};
 use raft::Raft;

@@ -10,9 +10,7 @@ pub(super) use storage::DirectoryStorage;
 
 use super::{members, options};
 use crate::client::backup::{BackupFailure, BackupPlan, back_up};
-use crate::client::{
-    BlockingRuntime, ConnectFailure, NodeDialer, SurveyReply, block_on, latest_node, listed_cluster,
-};
+use crate::client::{BlockingRuntime, ConnectFailure, ExpectedCluster, NodeDialer, SurveyReply, block_on};
 use crate::definition::ProtocolDefinition;
 use crate::stack::backup::BackupSource;
 use crate::stack::introduction::NodeIntroduction;
@@ -22,7 +20,7 @@ use seedfast_node::access::Access;
 use seedfast_node::cluster::{self, Cluster, ClusterMember};
 use seedfast_node::exit_error::ExitError;
 use seedfast_node::security::{SecureRuntime, SecureStream};
-use seedfast_runtime::identity::LineageRelation;
+use seedfast_runtime::identity::{ChoiceRefusal, LineageRelation, client_relation};
 use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
@@ -115,7 +113,9 @@ fn ask_all(
     for (member, result) in list.replicas.iter().zip(results) {
         let about = |why| format!("node {} ({}): {why}", member.node.0, member.clients);
         match result {
-            Ok((node, found)) => replies.push(SurveyReply { expected: member.node, node, found }),
+            Ok((node, found)) => {
+                replies.push(SurveyReply { address: member.clients.to_string(), node, found })
+            }
             Err(ConnectFailure::Rejected(why)) => failure = Some(BackupFailure::Rejected(about(why))),
             Err(ConnectFailure::Unreachable(why)) => {
                 failure.get_or_insert(BackupFailure::Void(about(format!(
@@ -139,20 +139,27 @@ fn find_cluster(
     let mut replies = ask_all(dialer, list, options.timeout)?;
     let stranger =
         format!("node {} belongs to {}: check --cluster and --name", replies[0].node.0, replies[0].found);
-    replies.retain(|reply| options.name.is_none() || reply.found.name == options.name);
-    let chosen = listed_cluster(list, &replies).ok_or(BackupFailure::Rejected(stranger))?;
-    let latest =
-        latest_node(chosen, replies.iter().map(|reply| &reply.found)).map_err(BackupFailure::Rejected)?;
+    let expected = ExpectedCluster::of_flags(options.cluster.as_ref(), list, options.name.as_deref());
+    for member in expected.further_members(&replies) {
+        let address = member.clients.to_string();
+        let reply = dialer.ask(&address, options.timeout, options.timeout);
+        replies.extend(reply.ok().map(|(node, found)| SurveyReply { address, node, found }));
+    }
+    let latest = match expected.choose(&replies) {
+        Ok(chosen) => &chosen.found,
+        Err(ChoiceRefusal::NoListedNode) => return Err(BackupFailure::Rejected(stranger)),
+        Err(why) => return Err(BackupFailure::Rejected(why.to_string())),
+    };
     let is_same = |found: &NodeIntroduction| {
-        found.cluster == latest.cluster && latest.lineage.relation(&found.lineage) == LineageRelation::Same
+        found.cluster == latest.cluster
+            && client_relation(&latest.lineage, &found.lineage) == LineageRelation::Same
     };
     let mut plan =
         BackupPlan { cluster: latest.clone(), reached: Vec::new(), timeout: options.timeout.into() };
     for reply in replies.iter().filter(|reply| is_same(&reply.found)) {
         plan.learn(&reply.found);
-        if reply.node == reply.expected {
-            plan.reached.extend(list.replica(reply.node).ok().cloned());
-        }
+        let listed = list.replica(reply.node).ok();
+        plan.reached.extend(listed.filter(|listed| listed.clients.to_string() == reply.address).cloned());
     }
     Ok(plan)
 }

@@ -150,6 +150,36 @@ fn a_rehearsal_at_an_address_of_production_gets_neither_its_clients_nor_its_repl
 }
 
 #[test]
+fn a_new_client_uses_the_installation_that_has_a_majority_of_its_list() {
+    let mut production = formed(&[]);
+    production.kill(2);
+    let flags = "--found drill --separate --accept-loss";
+    let rehearsal = restored(Cluster::unformatted(1), &[save(&production, 2)], flags);
+    let stranger = Cluster::start(1);
+    stranger.wait_until_ready();
+    let mut written = 0;
+    for odd in [&rehearsal.nodes[0], &stranger.nodes[0]] {
+        // Replica 3 is down, so no redirect names the id of the odd address.
+        let own = [&production.nodes[0], &production.nodes[1]];
+        for place in 0..3 {
+            let mut list: Vec<_> =
+                own.iter().zip(1..).map(|(node, id)| (NodeId(id), loopback(node.native))).collect();
+            list.insert(place, (NodeId([0, 3, 4][place]), loopback(odd.native)));
+            written += 1;
+            assert_eq!(increment(&mut Client::new(list)), written);
+        }
+    }
+    assert_eq!(production.ask(&["GET", "counter"]), written.to_string());
+
+    production.kill(1);
+    let list = [&production.nodes[0], &production.nodes[1], &rehearsal.nodes[0]];
+    wait_for_refusal(&mut client_of(list), "several installations");
+    production.kill(0);
+    let list = [&production.nodes[0], &production.nodes[1], &rehearsal.nodes[0]];
+    wait_for_refusal(&mut client_of(list), "only a cluster (generation: `drill`)");
+}
+
+#[test]
 fn a_stale_majority_stops_serving_when_it_meets_its_successor_until_it_is_readmitted() {
     let mut old = formed(&[]);
     set(&old, "color", "blue");

@@ -56,6 +56,9 @@ impl WorldRuntime {
 impl ClientRuntime for WorldRuntime {
     type Socket = WorldSocket;
 
+    // No list of a seed spans two generations, so waiting would only change the traces of stored bundles.
+    const SURVEY_GRACE: Duration = Duration::ZERO;
+
     fn now(&self) -> Instant {
         self.world.now().monotonic
     }
