@@ -76,12 +76,11 @@ impl Monitor {
         });
         let monitor = self.clone();
         service.set_spare_check(move || {
-            monitor.host.diagnostics.check_restart()?;
-            let silent = monitor.host.diagnostics.silent_peers();
-            monitor
-                .replicas
+            let Monitor { host, replicas, .. } = &*monitor;
+            host.diagnostics.check_restart()?;
+            replicas
                 .iter()
-                .try_for_each(|replica| replica.check_peers(silent, monitor.host.runtime().now()))
+                .try_for_each(|replica| replica.check_peers(&host.diagnostics, host.runtime().now()))
         });
         let monitor = self.clone();
         let summary = "Returns the status of this replica as one JSON document.";

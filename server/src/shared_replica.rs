@@ -7,10 +7,10 @@ use crate::roster::{self, Roster};
 use crate::unfinished::GroupProgress;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::{ClockStatus, Members, QuarantineCause, Replica, ReplicaProgress, ReplicaStatus};
-use seedfast_core::{Completion, Duration, GroupId, Input, Instant, NodeId, Now, Outbox, PeerSet, Process};
+use seedfast_core::{Completion, Duration, GroupId, Input, Instant, NodeId, Now, Outbox, Process};
 use seedfast_kv::server::RespService;
 use seedfast_kv::{Store, withdraw_group};
-use seedfast_node::diagnostics::LONGEST_SILENCE;
+use seedfast_node::diagnostics::{LONGEST_SILENCE, NodeDiagnostics};
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::rc::Rc;
 use tracing::{info, warn};
@@ -171,20 +171,27 @@ impl SharedReplica {
         self.0.repairs.borrow_mut()
     }
 
-    /// Checks that a majority would still respond and have a state without one more voter.
+    /// Checks that a majority would still respond and have a state without one more voter, and that its voters would
+    /// reach each other without this one.
     ///
     /// # Errors
-    /// Which voter does not.
-    pub(crate) fn check_peers(&self, silent: PeerSet, now: Now) -> Result<(), String> {
+    /// Which voter or link does not count.
+    pub(crate) fn check_peers(&self, diagnostics: &NodeDiagnostics, now: Now) -> Result<(), String> {
         let replica = self.get();
         let Some(members) = replica.members() else { return Ok(()) };
         let stateless = replica.stateless_peers();
         let mesh = &self.0.roster.mesh;
-        let running = mesh.connected_peers().and(mesh.reached_peers()).with(self.0.service.settings().node);
+        let node = self.0.service.settings().node;
+        let running = mesh.connected_peers().and(mesh.reached_peers()).with(node);
         // A leader also notices a voter whose transport runs, or is too old to send heartbeats.
         let ignoring = members.voters.iter().filter(|voter| self.responds(*voter, now) == Some(false));
-        readiness::check_peers(members.voters, running, silent.or(ignoring.collect()), stateless)
-            .map_err(|why| self.labelled(&why))
+        let silent = diagnostics.silent_peers().or(ignoring.collect());
+        readiness::check_peers(members.voters, running, silent, stateless)
+            .map_err(|why| self.labelled(&why))?;
+        let remaining = members.voters.and(running).and_not(silent.or(stateless)).without(node);
+        diagnostics
+            .check_links(remaining, members.voters.majority())
+            .map_err(|link| self.labelled(&link.to_string()))
     }
 
     /// Checks that the replica is not quarantined.

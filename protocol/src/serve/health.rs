@@ -258,7 +258,7 @@ impl MonitoringRoutes for ServerHealth {
         self.readiness().map_err(|why| one_line(&why))
     }
 
-    /// The protocol's quorums are unknown here, so no other member may be missing or silent.
+    /// The protocol's quorums are unknown here, so no other member may be missing or silent, and no link broken.
     fn check_stoppable(&self) -> Result<(), String> {
         // A protocol may be unready because its device is full, and only a restart with `grow` ends that.
         if self.hosted.borrow().figures.is_full() {
@@ -271,10 +271,11 @@ impl MonitoringRoutes for ServerHealth {
         if let Some(NodeId(member)) = self.disconnected_members().iter().next() {
             return Err(format!("node {member} is not connected"));
         }
-        match self.members().and(self.host.diagnostics.silent_peers()).iter().next() {
-            Some(NodeId(member)) => Err(format!("node {member} does not respond")),
-            None => Ok(()),
+        let members = self.members();
+        if let Some(NodeId(member)) = members.and(self.host.diagnostics.silent_peers()).iter().next() {
+            return Err(format!("node {member} does not respond"));
         }
+        self.host.diagnostics.check_links(members, members.len()).map_err(|link| link.to_string())
     }
 
     fn metrics_text(&self) -> String {

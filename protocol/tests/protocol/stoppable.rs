@@ -7,6 +7,7 @@ use crate::processes::{Running, Site};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use seedfast_node::launcher::signal;
 use seedfast_protocol::prelude::*;
+use seedfast_testkit::links::{LinkFault, LinkProxies};
 use seedfast_testkit::skip::leave_out;
 use std::fs;
 use std::time::{Duration, SystemTime};
@@ -37,6 +38,28 @@ fn a_member_that_hangs_allows_no_stop_although_the_protocol_sends_nothing() {
         .iter()
         .for_each(|address| wait_until_has(address, "/stoppable", "node 2 does not respond"));
     signal(&nodes[2].process, "CONT").unwrap();
+    addresses.iter().for_each(|address| wait_until_has(address, "/stoppable", "200 stoppable"));
+}
+
+#[test]
+fn a_broken_link_between_two_other_members_allows_no_stop_until_it_recovers() {
+    let site = Site::new();
+    let proxies = LinkProxies::default();
+    let nodes = [0, 1, 2].map(|node| {
+        site.format_with(node, "");
+        let running = site.serve_build("beacon", node, &format!("{METRICS} --listen-peers 127.0.0.1:0"));
+        let port = running.prints("peers=\"127.0.0.1:").split('"').next().unwrap().parse().unwrap();
+        proxies.forward(site.port + u16::from(node), port);
+        running
+    });
+    let addresses = nodes.each_ref().map(when_ready);
+    for (from, to, fault) in [(0, 1, LinkFault::Reset), (1, 0, LinkFault::Silence)] {
+        addresses.iter().for_each(|address| wait_until_has(address, "/stoppable", "200 stoppable"));
+        proxies.inject(from, to, fault);
+        wait_until_has(&addresses[2], "/stoppable", "503 not stoppable: the link between node 0 and node 1");
+        addresses[..2].iter().for_each(|address| wait_until_has(address, "/stoppable", "503"));
+        proxies.heal();
+    }
     addresses.iter().for_each(|address| wait_until_has(address, "/stoppable", "200 stoppable"));
 }
 

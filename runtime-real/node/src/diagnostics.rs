@@ -7,7 +7,9 @@ use crate::security::{Audience, SecureRuntime};
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet, one_line};
 use seedfast_runtime::runtime::{Error, Runtime};
 use seedfast_runtime::transport::{MeshView, Refused};
-use seedfast_runtime::{DialFailure, conflicts, last_dial, send_heartbeats, silent_peers};
+use seedfast_runtime::{
+    BrokenLink, DialFailure, check_links, conflicts, last_dial, send_heartbeats, silent_peers,
+};
 use seedfast_runtime_real::RDMA_PREFIX;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -20,7 +22,7 @@ use tracing::warn;
 const GRACE: Duration = Duration::from_secs(3);
 /// Minimum interval between two warnings about one peer, whose attempts may fail in alternating ways.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// Minimum interval between two heartbeats to a peer.
+/// Minimum interval between two heartbeats to a peer, unless this node's contacts change.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 /// The time without any frame after which a peer counts as not responding. It is longer than the pauses of a busy machine.
 pub const LONGEST_SILENCE: Duration = Duration::from_secs(2);
@@ -101,10 +103,11 @@ impl NodeDiagnostics {
     /// Takes the present members, sends heartbeats, and logs what is new. It has to be called several times a second.
     pub(crate) fn update(&self, members: PeerSet) {
         let now = self.secure.now().monotonic;
-        if now >= self.next_heartbeat.get() {
+        let is_due = now >= self.next_heartbeat.get();
+        if is_due {
             self.next_heartbeat.set(now + HEARTBEAT_INTERVAL);
-            send_heartbeats(&self.mesh);
         }
+        send_heartbeats(&self.mesh, LONGEST_SILENCE, is_due);
         self.members.set(members);
         self.arrived.update(|arrived| arrived.or(self.mesh.connected_peers()));
         let warnings = self.warnings();
@@ -126,6 +129,11 @@ impl NodeDiagnostics {
     /// Returns the peers that have sent nothing lately, although their connections may be open.
     pub fn silent_peers(&self) -> PeerSet {
         silent_peers(&self.mesh, LONGEST_SILENCE)
+    }
+
+    /// Checks that `needed` of these nodes all reach each other, as far as their heartbeats show.
+    pub fn check_links(&self, nodes: PeerSet, needed: usize) -> Result<(), BrokenLink> {
+        check_links(&self.mesh, nodes, needed)
     }
 
     /// Returns the members to which the last attempt to connect has failed.

@@ -1,6 +1,7 @@
 //! `/readyz` on real processes: 200 means that the replica votes, has its state and has caught up.
 
 use crate::common::{Cluster, ask, free_ports, get, new_node, signal, until};
+use seedfast_testkit::links::{LinkFault, LinkProxies};
 
 /// Returns the body of the response to `/readyz`: `ready`, or the reason why the replica is not.
 fn readiness(cluster: &Cluster, index: usize) -> Option<String> {
@@ -119,5 +120,28 @@ fn no_replica_may_stop_while_a_needed_one_hangs() {
     signal(child, "STOP");
     (0..2).for_each(|index| wait_for_answer(index, "not stoppable: replica 3 does not respond"));
     signal(child, "CONT");
+    (0..3).for_each(|index| wait_for_answer(index, "stoppable"));
+}
+
+#[test]
+fn a_replica_may_not_stop_while_the_link_between_the_other_two_is_broken() {
+    let mut cluster = Cluster::formatted_with(3, &[]);
+    let proxies = LinkProxies::default();
+    for (index, port) in free_ports(3).into_iter().enumerate() {
+        proxies.forward(cluster.nodes[index].peers, port);
+        cluster.more = vec!["--listen-peers".into(), format!("127.0.0.1:{port}")];
+        cluster.serve(index);
+    }
+    let wait_for_answer = |index: usize, part: &str| {
+        until(part, || {
+            get(cluster.nodes[index].metrics, "/stoppable").ok().filter(|(_, body)| body.starts_with(part))
+        });
+    };
+    for (from, to, fault) in [(1, 2, LinkFault::Silence), (2, 1, LinkFault::Reset)] {
+        (0..3).for_each(|index| wait_for_answer(index, "stoppable"));
+        proxies.inject(from, to, fault);
+        wait_for_answer(2, "not stoppable: the link between node 1 and node 2");
+        proxies.heal();
+    }
     (0..3).for_each(|index| wait_for_answer(index, "stoppable"));
 }

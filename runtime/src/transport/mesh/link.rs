@@ -177,6 +177,8 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, address: &str) -
             (peer.frame_limit, peer.contact.is_reached) = (theirs.frame_limit, true);
             peer.contact.failure = None;
             peer.contact.has_heartbeats = heartbeat::is_supported(&theirs);
+            // A peer that has just started would otherwise take this node's links for intact.
+            heartbeat::send(shared, peer);
             Some(stream)
         }
         Err(why) => {

@@ -3,7 +3,7 @@
 use super::claims::ClaimState;
 use super::directory::DirectoryState;
 use super::failure::DialFailure;
-use super::heartbeat::HEARTBEAT;
+use super::heartbeat::{self, ContactReports, HEARTBEAT};
 use super::records::KnownJournals;
 use super::{Limits, MeshCounters};
 use crate::buffer::{Buffer, Pool};
@@ -103,6 +103,7 @@ pub(super) struct PeerContact {
     pub(super) has_heartbeats: bool,
     /// When bytes last arrived from the peer.
     pub(super) last_received: Instant,
+    pub(super) reports: ContactReports,
 }
 
 /// The state of the stream to a peer.
@@ -245,6 +246,8 @@ impl<R: Runtime> MeshState<R> {
         }
         if let Some(peer) = self.peer_mut(from) {
             peer.admitted = true;
+            // The peer may now run a release that reports no contacts. Any other begins its stream with them.
+            peer.contact.reports.theirs = None;
             if let Some(sender) = peer.sender.take() {
                 sender.wake();
             }
@@ -381,7 +384,13 @@ impl<R: Runtime> MeshState<R> {
                     return;
                 }
             }
-            if !is_accepted || (kind, group) == HEARTBEAT {
+            if !is_accepted {
+                return;
+            }
+            if (kind, group) == HEARTBEAT {
+                if let Some(Some(peer)) = peers.get_mut(usize::from(from.0)) {
+                    peer.contact.reports.theirs = heartbeat::decode(&frame);
+                }
                 return;
             }
             unread += HEADER + frame.len();
