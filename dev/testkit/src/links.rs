@@ -1,5 +1,5 @@
 //! Proxies in front of the peer ports of real nodes, which can break the link from one node to another.
-#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it connects real processes")]
+#![expect(clippy::disallowed_methods, reason = "it connects real processes")]
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
