@@ -1,4 +1,5 @@
 //! `backup` with bad inputs, and with commands and nodes that fail. `examples/raft` restores backups under load.
+#![expect(clippy::disallowed_methods, reason = "a proxy runs in real time")]
 
 use crate::processes::{Request, Response, Running, Site, Tally, wait_for};
 use seedfast_node::launcher::{PATIENCE, signal};
@@ -237,7 +238,6 @@ fn a_slow_round_is_repeated_and_an_earlier_release_is_named() {
     let old = with_proxy(&site, |request| (request == BACK_UP).then_some(b"malformed request"));
     fails(&site, &BACKUP.replace("CLUSTER", &old), 2, "a release before Seedfast 0.3.0");
     let delay_resume = |millis| {
-        #[expect(clippy::disallowed_methods, reason = "it stands for a distant node")]
         let delay = move |request: &[u8]| {
             std::thread::sleep(Duration::from_millis(if request[0] == 2 { millis } else { 0 }));
             None

@@ -73,6 +73,8 @@ async fn serve(
     let Start { cluster, node, incarnation, .. } = given;
     keep_chunks_whole(&runtime);
     let mut devices = vec![runtime.device("disk0").await?];
+    let initial =
+        if definition.backups.is_some() { backups::read_device(&mut devices[0]).await } else { None };
     let listener = runtime.listen(&format!("{node}:{CLIENT_PORT}")).await?;
     let (journal, book) = addresses::load(&protocol.nodes, config);
     let members = book.entries.iter().map(|(node, entry)| (*node, entry.address.clone())).collect();
@@ -130,7 +132,7 @@ async fn serve(
     let device = SnapshotControl::new(capacity, backups::limits(capacity));
     let devices = devices.into_iter().map(|own| SnapshotDevice::new(own, device.clone())).collect();
     let source = definition.backups.clone().zip(guard.clone()).map(|(counts, guard)| {
-        let writes = WriteLog::new(device.clone(), &protocol.nodes);
+        let writes = WriteLog::new(device.clone(), &protocol.nodes, initial);
         let storage = SimulatedStorage {
             runtime: runtime.clone(),
             nodes: protocol.nodes.clone(),

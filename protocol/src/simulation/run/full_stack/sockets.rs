@@ -1,5 +1,6 @@
 //! The clock and the connections of the real client in the simulated world.
 
+use super::backups::sleep_below;
 use super::{CLIENT_PORT, STRANGER_PORT};
 use crate::client::{CallEvent, ClientRuntime, ClientSocket, SurveyQuery};
 use crate::simulation::run::clients::undecodable_response;
@@ -31,6 +32,8 @@ pub(super) struct CallRecord {
     /// What the report counts.
     pub(super) events: RefCell<Vec<&'static str>>,
     pub(super) has_strangers: Cell<bool>,
+    /// If set, the client stalls for up to this number of microseconds before each write.
+    pub(super) max_stall: Option<u64>,
 }
 
 #[derive(Clone)]
@@ -107,6 +110,9 @@ impl ClientRuntime for WorldRuntime {
 
 impl ClientSocket for WorldSocket {
     async fn write_all(&mut self, bytes: &[u8], _: Duration) -> io::Result<()> {
+        if let Some(micros) = self.runtime.record.max_stall {
+            sleep_below(&self.runtime.world, micros).await;
+        }
         self.stream.write(&mut bytes.to_vec());
         Ok(())
     }

@@ -7,7 +7,7 @@ mod restored;
 pub(in crate::simulation::run) use restored::{CutWrites, WriteLog};
 
 use super::intruders::{IntruderKind, with_intruders};
-use super::sockets::WorldRuntime;
+use super::sockets::{CallRecord, WorldRuntime};
 use crate::Protocol;
 use crate::client::NodeDialer;
 use crate::client::backup::{BackupPlan, back_up};
@@ -18,10 +18,12 @@ use crate::stack::backup::{BackupStorage, ChunkSpill, DeviceChunk, SnapshotLimit
 use crate::stack::introduction::NodeIntroduction;
 use restored::SimulatedBackup;
 use seedfast_boundary::random::Random;
-use seedfast_boundary::{Duration, NodeId};
-use seedfast_runtime::runtime::Runtime;
+use seedfast_boundary::{Durability, Duration, Incarnation, NodeId, OperationId, Range, Step};
+use seedfast_runtime::read_range;
+use seedfast_runtime::runtime::{Device, Runtime};
 use seedfast_runtime_sim::SimRuntime;
 use std::cell::RefCell;
+use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,8 +32,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const COMMANDS: u32 = 3;
 const MAX_DELAY: u64 = 600;
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum stall of a command before each request, in microseconds. The cuts then lie so far apart that messages could pass
+/// between them, and some leases end.
+const MAX_STALL: u64 = 30_000;
 /// Number of chunks of a device. A run writes little, so they have to be small for a copy to meet its writes.
 const CHUNKS: u64 = 32;
+/// Maximum time to read the small files, in microseconds. Meanwhile the process overwrites chunks that are still unread.
+const MAX_FILE_TIME: u64 = 300_000;
 /// Maximum duration of a call of the spill, in microseconds.
 const MAX_SPILL_TIME: u64 = 2000;
 
@@ -60,7 +67,18 @@ pub(super) fn limits(capacity: u64) -> SnapshotLimits {
     SnapshotLimits { chunk: (capacity / CHUNKS).next_multiple_of(4096), spill: 0, ..SnapshotLimits::SHIPPED }
 }
 
-async fn sleep_below(runtime: &SimRuntime, micros: u64) {
+/// Reads a device that no process uses yet, after the writes of former incarnations have landed.
+pub(super) async fn read_device(device: &mut impl Device) -> Option<Vec<u8>> {
+    device.submit(
+        OperationId { incarnation: Incarnation(0), number: 0 },
+        vec![Step::Drain],
+        Durability::Visible,
+    );
+    poll_fn(|cx| device.poll_completed(cx, &mut Vec::new(), 1)).await;
+    read_range(device, Range { at: 0, length: device.geometry().capacity }).await
+}
+
+pub(super) async fn sleep_below(runtime: &SimRuntime, micros: u64) {
     let delay = Duration::from_micros(Random::new(&runtime.entropy()).below(micros));
     runtime.sleep(runtime.now().monotonic + delay).await;
 }
@@ -85,6 +103,7 @@ impl BackupStorage for SimulatedStorage {
 
     /// In place of an incarnation, the files have the index of what the judge needs of this cut.
     async fn read_files(&self) -> Result<DirectoryFiles, String> {
+        sleep_below(&self.runtime, MAX_FILE_TIME).await;
         let cuts = &mut self.nodes.slot(self.node).record.borrow_mut().backup_cuts;
         cuts.push(self.writes.until_cut());
         Ok(DirectoryFiles { incarnation: cuts.len() as u32 - 1, ..DirectoryFiles::default() })
@@ -118,7 +137,8 @@ pub(super) async fn run_commands(
     roster: NodeRoster<SimRuntime>,
 ) {
     let SimulatedStorage { runtime, nodes, counts, .. } = &storage;
-    let sockets = WorldRuntime { world: runtime.clone(), record: Rc::default() };
+    let record = CallRecord { max_stall: Some(MAX_STALL), ..CallRecord::default() };
+    let sockets = WorldRuntime { world: runtime.clone(), record: Rc::new(record) };
     let dialer = NodeDialer::new(sockets, protocol, Default::default());
     for _ in 0..COMMANDS {
         sleep_below(runtime, 1000 * MAX_DELAY).await;

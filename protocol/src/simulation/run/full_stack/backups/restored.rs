@@ -1,7 +1,7 @@
 //! Restores the directories of a simulated backup, and panics unless they are those of one instant:
 //!
 //! - no node has executed outputs after its cut before another has executed the last ones before its own
-//! - each device has the last bytes that its process wrote before the cut
+//! - each device has exactly what its process wrote before the cut
 //! - each log recovers, with all that was durable when the command began, and so with every acknowledged write
 //! - each history contains what the other members have seen of it, which restored nodes compare before they form
 
@@ -30,6 +30,8 @@ struct LoggedWrites {
     nodes: Weak<RunningNodes>,
     /// The times of the first and the last burst after each number of cuts.
     bursts: RefCell<BTreeMap<u64, (Instant, Instant)>>,
+    /// The contents of the device before them, unless those could not be read.
+    initial: Option<Vec<u8>>,
     /// Those of the present burst, with their offsets.
     pending: RefCell<Vec<(u64, Buffer)>>,
     /// The earlier ones, each after the number of cuts before it.
@@ -45,10 +47,14 @@ pub(in crate::simulation::run) struct CutWrites {
 }
 
 impl WriteLog {
-    pub(in crate::simulation::run) fn new(device: Rc<SnapshotControl>, nodes: &Rc<RunningNodes>) -> Self {
+    pub(in crate::simulation::run) fn new(
+        device: Rc<SnapshotControl>,
+        nodes: &Rc<RunningNodes>,
+        initial: Option<Vec<u8>>,
+    ) -> Self {
         let nodes = Rc::downgrade(nodes);
         let (bursts, pending, executed, has_failed) = Default::default();
-        WriteLog(Rc::new(LoggedWrites { device, nodes, bursts, pending, executed, has_failed }))
+        WriteLog(Rc::new(LoggedWrites { device, nodes, bursts, initial, pending, executed, has_failed }))
     }
 
     pub(super) fn until_cut(&self) -> CutWrites {
@@ -92,13 +98,12 @@ impl CutWrites {
         self.log.0.bursts.borrow().range(self.cut..).next().map(|(_, (first, _))| *first)
     }
 
-    /// Whether writing them again, in order, leaves the image as it is.
-    fn are_last_in(&self, image: &[u8]) -> bool {
-        let mut rewritten = image.to_vec();
+    fn result_in(&self, image: &[u8]) -> bool {
+        let Some(mut expected) = self.log.0.initial.clone() else { return true };
         for (_, at, bytes) in self.log.0.executed.borrow().iter().filter(|(cuts, ..)| *cuts < self.cut) {
-            rewritten[*at as usize..][..bytes.len()].copy_from_slice(bytes);
+            expected[*at as usize..][..bytes.len()].copy_from_slice(bytes);
         }
-        self.log.0.has_failed.get() || rewritten == image
+        self.log.0.has_failed.get() || expected == image
     }
 }
 
@@ -127,7 +132,7 @@ impl<'a> SimulatedBackup<'a> {
             let writes = &record.backup_cuts[member.files.incarnation as usize];
             last_before = last_before.max(writes.last_burst_before());
             firsts_after.extend(writes.first_burst_after());
-            assert!(writes.are_last_in(image), "the backup of {node} is not its device at the cut");
+            assert!(writes.result_in(image), "the backup of {node} is not its device at the cut");
             let position = match OfflineLog::read(cluster, *node, member.size, &mut image[..]) {
                 Ok(log) => log.position(),
                 Err(why) => panic!("the backup of {node} does not recover: {why}"),
