@@ -37,7 +37,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} refuses a peer of another installation or generation, or a duplicate: its log names the peer"
+          summary: "{{ $labels.instance }} refuses a peer of another installation, generation or history, or a duplicate: its log names the peer"
       - alert: SeedfastPeerRefused
         expr: increase(seedfast_peers_refused_total[10m]) > 0
         for: 15m

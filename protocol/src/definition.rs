@@ -232,6 +232,8 @@ pub(crate) struct ProtocolDefinition {
     pub(crate) client_shapes: fn() -> TypeShapes,
     /// Whether an encoded request needs an administrator's password.
     pub(crate) is_administrative: fn(&[u8]) -> bool,
+    /// Whether an encoded response is the result of its request.
+    pub(crate) is_completed: fn(&[u8]) -> bool,
     pub(crate) changes_members: bool,
     pub(crate) recovers_lost_data: bool,
     pub(crate) founds_again: bool,

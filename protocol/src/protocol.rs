@@ -100,6 +100,7 @@ impl<S: TypedService> Protocol<S> {
             peer_shapes: crate::types::peer_shapes::<S>,
             client_shapes: crate::types::client_shapes::<S>,
             is_administrative: seedfast_typed::is_administrative::<S>,
+            is_completed: seedfast_typed::is_completed::<S>,
             changes_members: false,
             recovers_lost_data: false,
             founds_again: false,

@@ -3,6 +3,7 @@
 use crate::id::OperationId;
 use crate::journal::{Journal, Recovery};
 use crate::outbox::Outbox;
+use crate::output::Output;
 use crate::runtime::clients::{Clients, Connection, Limits};
 use crate::runtime::drive::Stop;
 use core::task::Poll;
@@ -22,6 +23,19 @@ pub fn protocol_clients(limits: Limits) -> Clients {
 /// of 0.1.6 depend on that.
 pub fn disable_parking(clients: &Clients) {
     clients.disable_parking();
+}
+
+/// Opens a connection for a task of the server, whose requests do not count as those of clients.
+pub fn connect_internally(clients: &Clients) -> Connection {
+    clients.connect_internally()
+}
+
+/// Returns the responses among these outputs that clients will receive.
+pub fn client_responses<'a>(clients: &Clients, outputs: &'a [Output]) -> impl Iterator<Item = &'a [u8]> {
+    outputs.iter().filter_map(|output| match output {
+        Output::Respond { connection, bytes } if clients.is_of_client(*connection) => Some(&**bytes),
+        _ => None,
+    })
 }
 
 /// Wakes the task of each connection that waits for responses.

@@ -43,7 +43,12 @@ pub(crate) fn load(
     // Only an earlier release serves from a directory that has not formed. A restore fills the journal too.
     let is_from_backups = record.lineage.generation.is_some() || identity.origin == DeviceOrigin::Replacement;
     record.lineage.is_formed |= !is_from_backups && !blank::is_blank(identity, data);
-    Ok(StoredNode { journal, transport_id: identity.cluster, record, file })
+    Ok(StoredNode { journal, transport_id: identity.cluster, founders: founders(identity), record, file })
+}
+
+fn founders(identity: &DirectoryIdentity) -> Option<PeerSet> {
+    let is_founder = !identity.joined && identity.origin == DeviceOrigin::Founding;
+    is_founder.then(|| identity.members.voters())
 }
 
 /// Describes a replica to its guard.
@@ -52,13 +57,12 @@ pub(crate) fn guarded(
     journal: JournalId,
     record: IdentityRecord,
 ) -> GuardedNode {
-    let is_founder = !identity.joined && identity.origin == DeviceOrigin::Founding;
     GuardedNode {
         node: identity.node,
         journal,
         // A replica that has joined does not know which ones have founded the cluster.
         recorded: PeerSet::first(MAX_NODES),
-        founders: is_founder.then(|| identity.members.voters()),
+        founders: founders(identity),
         record,
         if_lost: IF_LOST,
     }

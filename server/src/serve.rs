@@ -22,6 +22,7 @@ use crate::roster::{self, Roster};
 use crate::security::{ObservationSink, RdmaUse, SecureRuntime};
 use crate::service::ReplicaService;
 use crate::shared_replica::SharedReplica;
+use seedfast_core::client::{Response, Status};
 use seedfast_core::groups::Groups;
 use seedfast_core::machine::BoxedMachine;
 use seedfast_core::paxos::__private::refuse_input;
@@ -216,6 +217,9 @@ impl ReplicaProgram {
             admin_port: None,
             observations: options.observations.as_deref().map(file_sink).transpose()?,
             numbers_incarnations: false,
+            is_completed: |bytes| {
+                Response::decode(bytes).is_ok_and(|response| response.status == Status::Done)
+            },
             refuse_input: Some(refuse_input),
         })
     }

@@ -106,6 +106,11 @@ impl NodeService for ReplicaService {
         self.monitor.members()
     }
 
+    /// The groups change their members together, so the first stands for all.
+    fn voters(&self) -> PeerSet {
+        self.monitor.replicas[0].get().members().map_or(PeerSet::EMPTY, |members| members.voters)
+    }
+
     fn is_recording(&self) -> Option<bool> {
         self.recordings.iter().map(|is_active| is_active()).reduce(|all, next| all && next)
     }

@@ -47,7 +47,9 @@ pub use process::branches::{BranchOracle, set_branch_oracle};
 pub use process::intercepted::{InterceptedMessage, intercept_messages, release_messages};
 pub use process::{Context, Messaging, Typed, TypedProcess, protocol_node, set_messaging};
 pub use requests::{PendingRequests, ReplyTo};
-pub use service::{Disposition, MALFORMED_REQUEST, ServingProcess, TypedService, is_administrative};
+pub use service::{
+    Disposition, MALFORMED_REQUEST, ServingProcess, TypedService, is_administrative, is_completed,
+};
 pub use shape::TypeShapes;
 pub use stack::Nesting;
 pub use steps::{STEP, decode_step, split_step, step_type_name, step_variants, variant_of_step};

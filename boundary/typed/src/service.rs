@@ -108,6 +108,11 @@ pub fn is_administrative<S: TypedService>(request: &[u8]) -> bool {
     decode_bounded(request, REQUEST_LEVELS).is_ok_and(|request| S::is_administrative(&request))
 }
 
+/// Whether these bytes are a response that is the result of its request.
+pub fn is_completed<S: TypedService>(response: &[u8]) -> bool {
+    decode(response).is_ok_and(|response| S::disposition(&response) == Disposition::Completed)
+}
+
 /// The [`Process`] of a [`TypedService`].
 pub struct ServingProcess<S>(pub Typed<S>);
 

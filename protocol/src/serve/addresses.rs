@@ -107,6 +107,11 @@ impl KnownAddresses {
         &self.introduction.founders
     }
 
+    /// Returns the nodes that have to meet before this one runs, unless it was added to a running cluster.
+    pub(super) fn awaited_founders(&self, lineage: &ClusterLineage) -> Option<PeerSet> {
+        (!self.own.has_joined).then(|| lineage.founders(self.own.founders))
+    }
+
     /// Returns all nodes, including this one and those that are no members.
     pub(super) fn nodes(&self) -> Cluster {
         Cluster { replicas: self.introduction.addresses(self.book.entries.keys().copied().collect()) }
@@ -155,7 +160,7 @@ async fn keep_introduced(
         let changes = guard.changes();
         introduction.borrow_mut().lineage = guard.claim().lineage;
         introduction.borrow_mut().obstacle = guard.obstacle();
-        front_end.is_excluded.set(guard.is_excluded());
+        front_end.is_excluded.set(guard.refuses_requests());
         front_end.introduce(&introduction.borrow().encode());
         guard.until(|guard| guard.changes() != changes).await;
     }

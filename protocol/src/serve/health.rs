@@ -319,6 +319,10 @@ impl NodeService for ServerHealth {
         self.hosted.borrow().roster.members()
     }
 
+    fn voters(&self) -> PeerSet {
+        self.members()
+    }
+
     fn is_recording(&self) -> Option<bool> {
         (self.is_recording)()
     }
@@ -334,7 +338,7 @@ impl NodeService for ServerHealth {
                      under a new name, or {if_lost}"
                 )
             }
-            Some(why) => monitor::explain(why, if_lost),
+            Some(why) => monitor::explain(why, &self.host.guard.advice_if_lost(if_lost)),
             None => return self.hosted.borrow().refusal.clone().map_or(Ok(()), Err),
         };
         Err(ExitError::usage(format!("{}: {why}", self.host.data.display())))

@@ -85,7 +85,7 @@ pub(super) async fn run(health: Rc<ServerHealth>) {
                     Some(difference) => format!("node {} {difference}", peer.0),
                     None => format!("node {} was incompatible, and has been accepted since", peer.0),
                 },
-                why => explain(why, health.facts.if_lost),
+                why => explain(why, &health.host.guard.advice_if_lost(health.facts.if_lost)),
             };
             warn!(times = counts.refused, "a connection of a peer was refused: {why}");
         }

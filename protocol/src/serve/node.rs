@@ -159,6 +159,7 @@ impl ServedNode {
             client_ports: has_port.then_some(port).into_iter().collect(),
             observations: tracing::enabled!(Level::DEBUG).then(log_sink),
             numbers_incarnations: true,
+            is_completed: definition.is_completed,
             refuse_input: None,
         })
     }
@@ -224,7 +225,8 @@ impl ServerProgram for ServedNode {
         let load = move || fixed.store(&data).and_then(|()| founding::load(&identity, &data));
         let (file, record) = files.run(load).await?;
         let transport_id = record.lineage.transport_id(self.identity.cluster);
-        Ok(StoredNode { journal: self.identity.journal(), transport_id, record, file })
+        let founders = self.known.awaited_founders(&record.lineage);
+        Ok(StoredNode { journal: self.identity.journal(), transport_id, founders, record, file })
     }
 
     fn attach(&self, transport: OpenTransport<'_>) -> (Rc<IdentityGuard<SecureRuntime>>, ProtocolPeers) {

@@ -11,7 +11,7 @@
 //! | is unrelated, and objects to a node that has formed | it is refused |
 //! | objects, and is a member whose book is not outdated | this node exits: it was formatted again, or replaced |
 //! | objects | it is ignored, until the members' book has corrected it |
-//! | is excluded, or shows that this node has gone back in time | both refuse, and warn |
+//! | is excluded, or remembers another history of some node | both refuse, and warn |
 //! | has the address that its id has left, or this node has | both refuse, and warn: that is a copy from before a move |
 //! | any other | its book may overrule first contacts; if its directory is the recorded one, the two merge their claims |
 //!
@@ -127,7 +127,7 @@ impl<R: Runtime> NodeScreen<R> {
     ) -> Rc<IdentityGuard<R>> {
         let ScreenedNode { cluster, node, journal, founders, has_joined, record, has_stored_book, if_lost } =
             own;
-        let founders = record.lineage.generation.as_ref().map_or(founders, |generation| generation.members);
+        let founders = record.lineage.founders(founders);
         let guarded = GuardedNode {
             node,
             journal,
@@ -228,10 +228,16 @@ impl<R: Runtime> NodeScreen<R> {
                 true => is_replaced && self.roster.members().contains(node),
                 false => claim.book.members.contains(node),
             };
-            return if counts { PeerVerdict::Accept } else { PeerVerdict::Ignore };
+            if !counts {
+                return PeerVerdict::Ignore;
+            }
+            self.guard.note_objection(&claim.identity);
+            return PeerVerdict::Accept;
         }
 
-        if let refused @ PeerVerdict::Refuse(_) = self.guard.judge(node, &claim.identity) {
+        if let refused @ (PeerVerdict::Refuse(_) | PeerVerdict::Ignore) =
+            self.guard.judge(node, &claim.identity)
+        {
             return refused;
         }
         let book = self.roster.book();

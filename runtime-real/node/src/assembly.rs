@@ -10,12 +10,14 @@ use crate::listeners::{RESERVED, Visit, accept_all, listen_when_possible};
 use crate::log::LogOptions;
 use crate::persistence::PersistenceFlags;
 use crate::record::{self, RecordOptions};
+use crate::recovery::AbsentFlag;
 use crate::security::{
     Audience, ClientAuthenticator, ClientGate, RdmaUse, SecureListener, SecureRuntime, SecureStream,
     SecurityOptions,
 };
 use crate::shutdown;
 use seedfast_boundary::{ClusterId, Duration};
+use seedfast_runtime::identity::IdentityGuard;
 use seedfast_runtime::runtime::drive::Stop;
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Error, Listener, Membership, Runtime, Task};
@@ -58,6 +60,8 @@ pub struct ServerFlags {
     /// Terminate at the end of standard input, for a server that must not outlive its parent process
     #[arg(long)]
     pub with_parent: bool,
+    #[command(flatten)]
+    pub absent: AbsentFlag,
     #[command(flatten)]
     pub persistence: PersistenceFlags,
     #[command(flatten)]
@@ -241,13 +245,14 @@ impl ServerAssembly {
         &self,
         me: &ClusterMember,
         mesh: &Mesh<SecureRuntime>,
+        guard: Rc<IdentityGuard<SecureRuntime>>,
         data: &Path,
     ) -> NodeDiagnostics {
         let requested = self.flags.listen_peers.as_ref().unwrap_or(&me.peers).clone();
         let peer_port = BoundPort { requested, bound: mesh.address().to_owned() };
         NodeDiagnostics::new(
             &self.secure,
-            mesh.watch(),
+            (mesh.watch(), guard),
             &me.peers.host,
             peer_port,
             self.client_ports.clone(),

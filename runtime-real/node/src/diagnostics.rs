@@ -5,6 +5,7 @@ use crate::host::NodeMetric;
 use crate::restart_probe::RestartProbe;
 use crate::security::{Audience, SecureRuntime};
 use seedfast_boundary::{Duration, Instant, NodeId, PeerSet, one_line};
+use seedfast_runtime::identity::IdentityGuard;
 use seedfast_runtime::runtime::{Error, Runtime};
 use seedfast_runtime::transport::{MeshView, Refused};
 use seedfast_runtime::{
@@ -15,6 +16,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
+use std::rc::Rc;
 use std::time::UNIX_EPOCH;
 use tracing::warn;
 
@@ -58,6 +60,7 @@ struct PeerOutage {
 pub struct NodeDiagnostics {
     secure: SecureRuntime,
     mesh: MeshView<SecureRuntime>,
+    guard: Rc<IdentityGuard<SecureRuntime>>,
     /// The host under which the peers have this node.
     host: String,
     peer_port: BoundPort,
@@ -75,7 +78,7 @@ pub struct NodeDiagnostics {
 impl NodeDiagnostics {
     pub(crate) fn new(
         secure: &SecureRuntime,
-        mesh: MeshView<SecureRuntime>,
+        (mesh, guard): (MeshView<SecureRuntime>, Rc<IdentityGuard<SecureRuntime>>),
         host: &str,
         peer_port: BoundPort,
         client_ports: Vec<BoundPort>,
@@ -87,6 +90,7 @@ impl NodeDiagnostics {
         NodeDiagnostics {
             secure: secure.clone(),
             mesh,
+            guard,
             host: host.to_owned(),
             peer_port,
             client_ports,
@@ -156,8 +160,15 @@ impl NodeDiagnostics {
         warnings.extend(self.restart_obstacle());
         // Both ports may have the same certificate.
         warnings.dedup();
-        warnings.extend(conflicts(&self.mesh).iter().map(|conflict| one_line(conflict)));
+        warnings.extend(self.identity_conflicts().iter().map(|conflict| one_line(conflict)));
         warnings
+    }
+
+    /// Returns the recent refusals of peers. That of a member with another history stays while the member is down.
+    fn identity_conflicts(&self) -> Vec<String> {
+        let mut recent = conflicts(&self.mesh);
+        recent.extend(self.guard.fork_alarm().filter(|alarm| !recent.contains(alarm)));
+        recent
     }
 
     fn restart_obstacle(&self) -> Option<String> {
@@ -189,8 +200,8 @@ impl NodeDiagnostics {
             ),
             NodeMetric::new(
                 "identity_conflicts",
-                "Peers that are being refused for their installation or generation, or as duplicates.",
-                conflicts(&self.mesh).len() as u64,
+                "Peers that are being refused for their installation, generation or history, or as duplicates.",
+                self.identity_conflicts().len() as u64,
             ),
         ];
         for UnreachablePeer { node, cause, .. } in self.unreachable_peers() {

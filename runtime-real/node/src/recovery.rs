@@ -7,10 +7,11 @@ use crate::history::{RecordFile, seconds_now};
 use crate::launcher::{POLL_INTERVAL, poll};
 use clap::Args;
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_runtime::identity::{Exclusion, RestoreIntent};
+use seedfast_runtime::identity::{Exclusion, IdentityRecord, RestoreIntent};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
+use tracing::warn;
 
 /// Maximum time to wait for the journal. The kernel keeps the lock of a killed node until its I/O has completed.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -64,6 +65,34 @@ impl AbsentFlag {
             ))),
             None => Ok(self.absent.iter().copied().collect()),
         }
+    }
+
+    /// Adds the named nodes to the absent ones of `node`, which is about to start. It is one of `founders`, if there are any.
+    ///
+    /// # Errors
+    /// The flag names this node or one that is no founder, or would leave a restore without a majority.
+    pub fn add_to(
+        &self,
+        record: &mut IdentityRecord,
+        founders: Option<PeerSet>,
+        node: NodeId,
+    ) -> Result<(), ExitError> {
+        if self.absent.is_empty() {
+            return Ok(());
+        }
+        let Some(founders) = founders.filter(|_| !record.lineage.is_formed) else {
+            warn!("--absent has no effect, because this node waits for no founder: remove the flag");
+            return Ok(());
+        };
+        let absent = record.absent.or(self.among(founders.or(record.members), node)?);
+        if record.lineage.generation.is_some() && founders.and_not(absent).len() < founders.majority() {
+            return Err(ExitError::usage(
+                "--absent leaves no majority of the restored members, so acknowledged writes may be lost: restore a \
+                 majority, or restore again with --absent and --accept-loss",
+            ));
+        }
+        record.absent = absent;
+        Ok(())
     }
 }
 
@@ -137,7 +166,10 @@ pub fn readmit(options: &ReadmitArgs) -> Result<String, ExitError> {
         }
         Exclusion::Reverted { .. } if options.accept_loss => {
             record.accept_loss();
-            format!("{at}: its node takes part again, without the promises and writes that it has lost")
+            format!(
+                "{at}: its node takes part again, without the promises and writes that it has lost: start it after all \
+                 intact members, because one that comes later may have to be replaced"
+            )
         }
         Exclusion::Reverted { .. } => {
             return Err(ExitError::usage(format!(

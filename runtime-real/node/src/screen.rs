@@ -77,6 +77,7 @@ impl PeerScreen for ReplicaScreen {
                     node.0
                 ));
             }
+            self.guard.note_objection(&claim);
             return PeerVerdict::Accept;
         }
         let verdict = self.guard.judge(node, &claim);

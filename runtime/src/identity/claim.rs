@@ -2,16 +2,18 @@
 //!
 //! ```text
 //! the lines of its lineage
-//! mark: DIRECTORY START ID POSITION
+//! mark: TAIL
 //! met: ID...
 //! excluded: superseded NAME | reverted WITNESS START
-//! seen: NODE DIRECTORY START ID POSITION
+//! readmitted: GAP waiting | GAP with ID...
+//! voters: ID...
+//! seen: NODE TAIL
 //! ```
 
-use super::fields::{line, optional, parse_node};
-use super::history::HistoryMark;
+use super::fields::{optional, parse_nodes, write_nodes};
 use super::lineage::ClusterLineage;
-use super::record::{Exclusion, parse_seen, write_seen};
+use super::record::{Exclusion, MEMBERS, Readmission, parse_seen, write_seen};
+use super::tail::HistoryTail;
 use crate::id::{NodeId, PeerSet};
 use alloc::collections::BTreeMap;
 use core::fmt;
@@ -21,14 +23,17 @@ use core::fmt;
 pub struct IdentityClaim {
     /// Its lineage, as far as that is durable.
     pub lineage: ClusterLineage,
-    /// Its present start and position; `None` if its release keeps no history.
-    pub(super) mark: Option<HistoryMark>,
-    /// The nodes that it has met, while it waits for its cluster to form. Afterwards a restored founder states the founders
-    /// that have taken part.
+    /// Its latest starts and its position; `None` if its release keeps no history.
+    pub(super) tail: Option<HistoryTail>,
+    /// The nodes that it has met, while it waits for its cluster to form. Afterwards a founder states the founders that
+    /// have taken part.
     pub(super) met: PeerSet,
     pub(super) exclusion: Option<Exclusion>,
-    /// The latest mark that each of its peers has shown.
-    pub(super) seen: BTreeMap<NodeId, HistoryMark>,
+    pub(super) readmission: Option<Readmission>,
+    /// The members; empty if it does not know them, or its release does not state them.
+    pub(super) members: PeerSet,
+    /// The latest that it knows of the history of each peer.
+    pub(super) seen: BTreeMap<NodeId, HistoryTail>,
 }
 
 impl IdentityClaim {
@@ -36,9 +41,11 @@ impl IdentityClaim {
     pub fn unstated() -> Self {
         IdentityClaim {
             lineage: ClusterLineage::unstated(),
-            mark: None,
+            tail: None,
             met: PeerSet::EMPTY,
             exclusion: None,
+            readmission: None,
+            members: PeerSet::EMPTY,
             seen: BTreeMap::new(),
         }
     }
@@ -47,13 +54,11 @@ impl IdentityClaim {
     pub fn parse(text: &str) -> Option<Self> {
         Some(IdentityClaim {
             lineage: ClusterLineage::parse(text)?,
-            mark: optional(text, "mark", HistoryMark::parse)?,
-            met: line(text, "met")
-                .unwrap_or_default()
-                .split_whitespace()
-                .map(parse_node)
-                .collect::<Option<_>>()?,
+            tail: optional(text, "mark", HistoryTail::parse)?,
+            met: parse_nodes(text, "met")?,
             exclusion: optional(text, "excluded", Exclusion::parse)?,
+            readmission: optional(text, "readmitted", Readmission::parse)?,
+            members: parse_nodes(text, MEMBERS)?,
             seen: parse_seen(text)?,
         })
     }
@@ -61,15 +66,13 @@ impl IdentityClaim {
 
 impl fmt::Display for IdentityClaim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let IdentityClaim { lineage, mark, met, exclusion, seen } = self;
+        let IdentityClaim { lineage, tail, met, exclusion, readmission, members, seen } = self;
         write!(f, "{lineage}")?;
-        mark.iter().try_for_each(|mark| writeln!(f, "mark: {mark}"))?;
-        if !met.is_empty() {
-            write!(f, "met:")?;
-            met.iter().try_for_each(|NodeId(node)| write!(f, " {node}"))?;
-            writeln!(f)?;
-        }
+        tail.iter().try_for_each(|tail| writeln!(f, "mark: {tail}"))?;
+        write_nodes(f, "met", *met)?;
         exclusion.iter().try_for_each(|exclusion| writeln!(f, "excluded: {exclusion}"))?;
+        readmission.iter().try_for_each(|readmission| writeln!(f, "readmitted: {readmission}"))?;
+        write_nodes(f, MEMBERS, *members)?;
         write_seen(f, seen)
     }
 }

@@ -1,6 +1,6 @@
 //! The lines `NAME: VALUE` of files, claims and introductions. A reader skips the names that it does not know.
 
-use crate::id::{MAX_NODES, NodeId};
+use crate::id::{MAX_NODES, NodeId, PeerSet};
 use crate::journal::DeviceOrigin;
 use crate::transport::JournalId;
 use core::fmt;
@@ -34,6 +34,21 @@ pub(super) fn parse_hex(word: &str) -> Option<u64> {
 /// Parses the id of a node.
 pub fn parse_node(word: &str) -> Option<NodeId> {
     word.parse().ok().filter(|number| usize::from(*number) < MAX_NODES).map(NodeId)
+}
+
+/// Parses a line of ids, which may be missing.
+pub(super) fn parse_nodes(text: &str, name: &str) -> Option<PeerSet> {
+    line(text, name).unwrap_or_default().split_whitespace().map(parse_node).collect()
+}
+
+/// Writes a line of ids, unless there are none.
+pub(super) fn write_nodes(f: &mut fmt::Formatter<'_>, name: &str, nodes: PeerSet) -> fmt::Result {
+    if nodes.is_empty() {
+        return Ok(());
+    }
+    write!(f, "{name}:")?;
+    nodes.iter().try_for_each(|NodeId(node)| write!(f, " {node}"))?;
+    writeln!(f)
 }
 
 /// Parses what [`write_journal`] writes.

@@ -7,7 +7,8 @@
 //!
 //! Positions of different starts are never compared, so `grow` may number the records anew.
 
-use super::fields::{line, lines, parse_hex};
+use super::fields::{line, lines, optional, parse_hex};
+use super::tail::{HistoryTail, MAX_EARLIER_STARTS};
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -19,7 +20,7 @@ const MAX_ISOLATED_STARTS: u64 = MAX_STARTS as u64 / 2;
 /// The numbers that are skipped when a loss is accepted. No lost history has that many starts.
 const ACCEPTED_GAP: u64 = 1 << 32;
 /// The end of a start whose position is unknown.
-const UNKNOWN_END: u64 = u64::MAX;
+pub(super) const UNKNOWN_END: u64 = u64::MAX;
 
 /// A point in the history of a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,11 +36,11 @@ pub struct HistoryMark {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct RecordedStart {
-    number: u64,
-    id: u64,
+pub(super) struct RecordedStart {
+    pub(super) number: u64,
+    pub(super) id: u64,
     /// It is `None` until the next start, or `grow`, has read the journal.
-    end: Option<u64>,
+    pub(super) end: Option<u64>,
 }
 
 /// The starts of one directory.
@@ -54,9 +55,14 @@ pub struct DirectoryHistory {
     /// The size of the device at the latest start, in bytes.
     device_bytes: u64,
     starts: Vec<RecordedStart>,
+    /// The number of the latest start that was part of a majority while that completed a client's request, or else 0.
+    served: u64,
 }
 
 impl HistoryMark {
+    /// The number of words of a mark as text.
+    pub(super) const WORDS: usize = 4;
+
     /// Whether this mark is to replace `other`, which a peer with the same id has shown before.
     pub(super) fn follows(&self, other: &HistoryMark) -> bool {
         self.directory != other.directory || (self.start, self.position) > (other.start, other.position)
@@ -119,6 +125,41 @@ impl DirectoryHistory {
         Some(HistoryMark { directory: self.directory, start: last.number, id: last.id, position })
     }
 
+    /// Returns what the node states of this history.
+    pub(super) fn tail(&self, position: u64) -> Option<HistoryTail> {
+        let mut tail = self.whole(position)?;
+        tail.earlier.drain(..tail.earlier.len().saturating_sub(MAX_EARLIER_STARTS));
+        Some(tail)
+    }
+
+    /// Returns all of this history, to be compared with what a peer has seen.
+    pub(super) fn whole(&self, position: u64) -> Option<HistoryTail> {
+        let (_, earlier) = self.starts.split_last()?;
+        let (mark, served) = (self.mark(position)?, Some(self.served));
+        Some(HistoryTail { mark, earlier: earlier.to_vec(), served, is_abandoned: false })
+    }
+
+    pub(super) fn has_served_in_latest(&self) -> bool {
+        self.served >= self.latest
+    }
+
+    pub(super) fn serve_in_latest(&mut self) {
+        self.serve_in(self.latest);
+    }
+
+    pub(super) fn serve_in(&mut self, start: u64) {
+        self.served = self.served.max(start);
+    }
+
+    /// Takes the start that has served from what a peer has seen of this history. Returns whether that is a later one.
+    pub(super) fn adopt_served(&mut self, seen: &HistoryTail, position: u64) -> bool {
+        let former = self.served;
+        if seen.mark.directory == self.directory && self.contains(&seen.mark, position) {
+            self.serve_in(seen.served.unwrap_or_default());
+        }
+        self.served != former
+    }
+
     /// Whether this history contains what a peer has seen. `position` is the present one of the latest start.
     pub fn contains(&self, mark: &HistoryMark, position: u64) -> bool {
         if mark.directory != self.directory {
@@ -126,15 +167,27 @@ impl DirectoryHistory {
         }
         match self.starts.iter().find(|start| start.number == mark.start) {
             Some(start) => start.id == mark.id && mark.position <= start.end.unwrap_or(position),
-            None => mark.start <= self.latest,
+            None => mark.start <= self.latest && !self.has_skipped(mark.start),
         }
     }
 
-    /// Makes this history contain every mark so far, of which one had the start `seen`.
-    pub(super) fn accept_loss(&mut self, seen: u64) {
-        self.starts.clear();
+    /// Whether this is the number of a lost start, which a readmission has skipped and not forgotten.
+    fn has_skipped(&self, number: u64) -> bool {
+        self.starts.array_windows().any(|[before, after]| {
+            (before.number..after.number).contains(&number) && after.number - before.number > ACCEPTED_GAP
+        })
+    }
+
+    /// Skips the numbers of all lost starts, of which one was `seen`. Returns the last number that it skips.
+    pub(super) fn skip_lost_starts(&mut self, seen: u64) -> u64 {
         self.latest = self.latest.max(seen).saturating_add(ACCEPTED_GAP);
         self.latest_met = self.latest;
+        self.latest
+    }
+
+    /// Makes this history contain every mark up to the start `gap`.
+    pub(super) fn forget_until(&mut self, gap: u64) {
+        self.starts.retain(|start| start.number > gap);
     }
 
     /// Reads the lines of a history, and skips all others.
@@ -154,6 +207,7 @@ impl DirectoryHistory {
             latest_met: words.next()?.parse().ok()?,
             device_bytes: words.next()?.parse().ok()?,
             starts: lines(text, "start").map(start).collect::<Option<_>>()?,
+            served: optional(text, "served", |number| number.parse().ok())?.unwrap_or_default(),
         };
         (history.latest_met <= history.latest).then_some(history)
     }
@@ -168,8 +222,11 @@ impl fmt::Display for HistoryMark {
 
 impl fmt::Display for DirectoryHistory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let DirectoryHistory { directory, latest, latest_met, device_bytes, starts } = self;
+        let DirectoryHistory { directory, latest, latest_met, device_bytes, starts, served } = self;
         writeln!(f, "history: {directory:016x} {latest} {latest_met} {device_bytes}")?;
+        if *served > 0 {
+            writeln!(f, "served: {served}")?;
+        }
         for RecordedStart { number, id, end } in starts {
             write!(f, "start: {number} {id:016x}")?;
             end.iter().try_for_each(|end| write!(f, " {end}"))?;

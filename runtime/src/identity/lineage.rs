@@ -186,6 +186,11 @@ impl ClusterLineage {
         self.generation.as_ref().map_or(&self.serials, |generation| &generation.founding)
     }
 
+    /// Returns the founders of the present generation, given those of the original cluster.
+    pub fn founders(&self, original: PeerSet) -> PeerSet {
+        self.generation.as_ref().map_or(original, |generation| generation.members)
+    }
+
     /// Returns the names of the restores that have led here, oldest first.
     pub fn names(&self) -> &[String] {
         self.generation.as_ref().map_or(&[], |generation| &generation.names)

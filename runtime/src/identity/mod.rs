@@ -1,7 +1,7 @@
 //! Who a node is, and whether it may take part. Addresses, names and clocks decide none of that.
 //!
 //! - `lineage`: the founding of a cluster, and the generations that restores begin
-//! - `history`: the starts of one data directory, and what its peers have seen of them
+//! - `history`: the starts of one data directory; `tail`: what its peers have seen of them
 //! - `record`: what a node stores of both; `claim`: what it states to its peers
 //! - `guard` applies the rules to a running node, `choice` to a new client, and `following` to a running one
 //! - `fields`: the lines of text in which all of that is written
@@ -14,6 +14,7 @@ mod guard;
 mod history;
 mod lineage;
 mod record;
+mod tail;
 #[cfg(test)]
 mod tests;
 
@@ -28,4 +29,5 @@ pub use history::{DirectoryHistory, HistoryMark};
 pub use lineage::{
     ClusterGeneration, ClusterLineage, FounderSerials, LineageRelation, PlannedRestore, RestoreIntent,
 };
-pub use record::{Exclusion, IdentityRecord};
+pub use record::{Exclusion, IdentityRecord, Readmission};
+pub use tail::HistoryTail;

@@ -1,14 +1,18 @@
 //! What a node stores about its cluster, its own starts and those of its peers.
-//! `runtime-real/node/tests/history-1` shows it.
+//! The files `history-*` in `runtime-real/node/tests/` show it.
 
-use super::fields::{line, lines, optional, parse_hex, parse_node};
-use super::history::{DirectoryHistory, HistoryMark};
+use super::fields::{line, lines, optional, parse_hex, parse_node, parse_nodes, write_nodes};
+use super::history::DirectoryHistory;
 use super::lineage::ClusterLineage;
+use super::tail::HistoryTail;
 use crate::id::{NodeId, PeerSet};
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use core::fmt;
+
+/// The name of the line with the members. A protocol's claim also has the line `members` of its address book.
+pub(super) const MEMBERS: &str = "voters";
 
 /// Why a node takes no part until an operator readmits it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +26,15 @@ pub enum Exclusion {
         /// The number of the start that the peer has seen.
         start: u64,
     },
+}
+
+/// A loss that the operator has accepted, and that no intact majority has made up for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Readmission {
+    /// A number above those of all lost starts, and below those of all later ones.
+    pub(super) gap: u64,
+    /// The peers with which the node has gone on, whatever they had seen; `None` until it has chosen them.
+    companions: Option<PeerSet>,
 }
 
 /// The identity of a node beyond its id and its journal.
@@ -39,8 +52,36 @@ pub struct IdentityRecord {
     pub exclusion: Option<Exclusion>,
     /// The node's own starts.
     pub history: DirectoryHistory,
-    /// The latest mark that each peer has shown.
-    pub seen: BTreeMap<NodeId, HistoryMark>,
+    /// The latest that this node knows of the history of each peer.
+    pub seen: BTreeMap<NodeId, HistoryTail>,
+    /// The latest members that its host has reported; empty before the first report.
+    pub members: PeerSet,
+    /// The peers that it refuses for their history, each with the node of which the two remember different ones.
+    pub forks: BTreeMap<NodeId, NodeId>,
+    /// Its latest readmission.
+    pub readmission: Option<Readmission>,
+}
+
+impl Readmission {
+    pub(super) fn is_waiting(self) -> bool {
+        self.companions.is_none()
+    }
+
+    /// Whether what this peer has seen of the node no longer counts.
+    pub(super) fn covers(self, peer: NodeId, seen: &HistoryTail) -> bool {
+        self.companions.is_some_and(|companions| companions.contains(peer)) && seen.mark.start <= self.gap
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let mut words = text.split(' ');
+        let gap = words.next()?.parse().ok()?;
+        let companions = match words.next()? {
+            "waiting" => None,
+            "with" => Some(words.map(parse_node).collect::<Option<_>>()?),
+            _ => return None,
+        };
+        Some(Readmission { gap, companions })
+    }
 }
 
 impl Exclusion {
@@ -68,17 +109,50 @@ impl IdentityRecord {
         self.history.identify(serial);
     }
 
-    /// Makes all peers accept this directory, whatever they have seen of it.
+    /// Whether this directory may lack writes that its cluster has acknowledged, so that a restore must not rely on it.
+    pub fn is_outdated(&self) -> bool {
+        self.exclusion.is_some()
+            || self.readmission.is_some_and(Readmission::is_waiting)
+            || self.is_outvoted_among(self.members)
+    }
+
+    /// Whether the peers that this node refuses for their history leave it no majority of these members.
+    pub(super) fn is_outvoted_among(&self, members: PeerSet) -> bool {
+        let forked = members.and(self.forks.keys().copied().collect());
+        !forked.is_empty() && members.and_not(forked).len() < members.majority()
+    }
+
+    /// Ends the exclusion of a directory that has gone back in time. Its next start chooses the peers that it goes on with.
     pub fn accept_loss(&mut self) {
         let seen = match self.exclusion.take() {
             Some(Exclusion::Reverted { start, .. }) => start,
             Some(Exclusion::Superseded(_)) | None => 0,
         };
-        self.history.accept_loss(seen);
+        self.readmission = Some(Readmission { gap: self.history.skip_lost_starts(seen), companions: None });
+    }
+
+    /// Ends a readmission, so that all peers accept this directory, whatever they have seen of it.
+    pub(super) fn rejoin(&mut self) {
+        if let Some(Readmission { gap, .. }) = self.readmission.take() {
+            self.history.forget_until(gap);
+        }
+    }
+
+    /// Makes only these peers accept what a readmitted directory has lost.
+    pub(super) fn run_with(&mut self, companions: PeerSet) {
+        if let Some(readmission) = &mut self.readmission {
+            readmission.companions = Some(companions);
+            // No lost history has this start, so this one counts as served against each of them.
+            self.history.serve_in(readmission.gap);
+        }
     }
 
     /// Reads the lines of a record, and skips all others.
     pub fn parse(text: &str) -> Option<Self> {
+        let fork = |line: &str| {
+            let (peer, subject) = line.split_once(' ')?;
+            Some((parse_node(peer)?, parse_node(subject)?))
+        };
         Some(IdentityRecord {
             owner: optional(text, "owner", parse_hex)?,
             stored_at: line(text, "stored")?.parse().ok()?,
@@ -87,20 +161,23 @@ impl IdentityRecord {
             exclusion: optional(text, "excluded", Exclusion::parse)?,
             history: DirectoryHistory::parse(text)?,
             seen: parse_seen(text)?,
+            members: parse_nodes(text, MEMBERS)?,
+            forks: lines(text, "fork").map(fork).collect::<Option<_>>()?,
+            readmission: optional(text, "readmitted", Readmission::parse)?,
         })
     }
 }
 
-pub(super) fn parse_seen(text: &str) -> Option<BTreeMap<NodeId, HistoryMark>> {
+pub(super) fn parse_seen(text: &str) -> Option<BTreeMap<NodeId, HistoryTail>> {
     let entry = |line: &str| {
-        let (node, mark) = line.split_once(' ')?;
-        Some((parse_node(node)?, HistoryMark::parse(mark)?))
+        let (node, tail) = line.split_once(' ')?;
+        Some((parse_node(node)?, HistoryTail::parse(tail)?))
     };
     lines(text, "seen").map(entry).collect()
 }
 
-pub(super) fn write_seen(f: &mut fmt::Formatter<'_>, seen: &BTreeMap<NodeId, HistoryMark>) -> fmt::Result {
-    seen.iter().try_for_each(|(NodeId(node), mark)| writeln!(f, "seen: {node} {mark}"))
+pub(super) fn write_seen(f: &mut fmt::Formatter<'_>, seen: &BTreeMap<NodeId, HistoryTail>) -> fmt::Result {
+    seen.iter().try_for_each(|(NodeId(node), tail)| writeln!(f, "seen: {node} {tail}"))
 }
 
 impl fmt::Display for Exclusion {
@@ -114,13 +191,35 @@ impl fmt::Display for Exclusion {
     }
 }
 
+impl fmt::Display for Readmission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(companions) = self.companions else { return write!(f, "{} waiting", self.gap) };
+        write!(f, "{} with", self.gap)?;
+        companions.iter().try_for_each(|NodeId(node)| write!(f, " {node}"))
+    }
+}
+
 impl fmt::Display for IdentityRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let IdentityRecord { owner, stored_at, lineage, absent, exclusion, history, seen } = self;
+        let IdentityRecord {
+            owner,
+            stored_at,
+            lineage,
+            absent,
+            exclusion,
+            history,
+            seen,
+            members,
+            forks,
+            readmission,
+        } = self;
         owner.iter().try_for_each(|owner| writeln!(f, "owner: {owner:016x}"))?;
         write!(f, "stored: {stored_at}\n{lineage}")?;
         absent.iter().try_for_each(|NodeId(node)| writeln!(f, "absent: {node}"))?;
         exclusion.iter().try_for_each(|exclusion| writeln!(f, "excluded: {exclusion}"))?;
+        readmission.iter().try_for_each(|readmission| writeln!(f, "readmitted: {readmission}"))?;
+        write_nodes(f, MEMBERS, *members)?;
+        forks.iter().try_for_each(|(NodeId(peer), NodeId(subject))| writeln!(f, "fork: {peer} {subject}"))?;
         write_seen(f, seen)?;
         write!(f, "{history}")
     }

@@ -131,15 +131,90 @@ fn positions_of_a_device_of_another_size_are_not_compared() {
     assert!(history.contains(&mark, 0));
 }
 
-#[test]
-fn an_accepted_loss_covers_every_earlier_mark_and_no_later_one() {
-    let lost = HistoryMark { directory: 77, start: 9, id: 9, position: 9 };
+/// Returns a record whose loss was accepted, in its next start, and a mark that it has lost.
+fn readmitted() -> (IdentityRecord, HistoryMark) {
     let exclusion = Some(Exclusion::Reverted { witness: NodeId(2), start: 5 });
     let mut record = IdentityRecord { history: begun(), exclusion, ..IdentityRecord::default() };
     record.accept_loss();
-    let copy = record.history.clone();
     record.history.begin_start(2, BYTES, Some(0));
+    (record, HistoryMark { directory: 77, start: 9, id: 9, position: 9 })
+}
+
+#[test]
+fn a_loss_beside_an_intact_majority_covers_every_earlier_mark_and_no_later_one() {
+    let (mut record, lost) = readmitted();
+    assert!(record.exclusion.is_none() && record.is_outdated() && !record.history.contains(&lost, 0));
+    record.rejoin();
+    let copy = record.history.clone();
+    record.history.begin_start(3, BYTES, Some(0));
     let next = record.history.mark(0).unwrap();
-    assert!(record.exclusion.is_none() && record.history.contains(&lost, 0) && next.follows(&lost));
+    assert!(!record.is_outdated() && record.history.contains(&lost, 0) && next.follows(&lost));
     assert!(!copy.contains(&next, 0));
+}
+
+#[test]
+fn a_loss_in_a_bare_majority_covers_only_the_marks_of_that_majority() {
+    let (mut record, mark) = readmitted();
+    let lost = HistoryTail::parse(&mark.to_string()).unwrap();
+    record.run_with(PeerSet::one(NodeId(1)));
+    let own = record.history.tail(0).unwrap();
+    let readmission = record.readmission.unwrap();
+    assert!(!record.history.contains(&mark, 0) && own.has_served_apart_from(&lost));
+    assert!(readmission.covers(NodeId(1), &lost) && !readmission.covers(NodeId(2), &lost));
+    assert!(!readmission.covers(NodeId(1), &own), "a later loss is a new one");
+}
+
+/// Returns the tail of a history that continues `begun`, which has served and ended at `end`. In `starts`, an `s` is a
+/// start that serves, a `-` is one that does not, and an `x` is one that is excluded.
+fn continued(first_id: u64, end: u64, starts: &str) -> HistoryTail {
+    let mut history = begun();
+    history.serve_in_latest();
+    for (id, start) in (first_id..).zip(starts.chars()) {
+        history.begin_start(id, BYTES, Some(end));
+        if start == 's' {
+            history.serve_in_latest();
+        }
+    }
+    HistoryTail { is_abandoned: starts.ends_with('x'), ..history.tail(end).unwrap() }
+}
+
+#[test]
+fn two_tails_show_a_fork_and_whether_a_request_has_followed_it() {
+    use tail::Divergence::{self, Open, Served, Settled};
+    let own = |starts| continued(100, 50, starts);
+    let other = |starts| continued(200, 50, starts);
+    for (index, (one, another, expected)) in [
+        (own(""), own("s-s"), Divergence::None),
+        (own("s"), own("s-x"), Divergence::None),
+        (continued(100, 20, ""), own("s"), Divergence::None),
+        (own("-"), other("---"), Open),
+        (own("s"), other("---"), Served),
+        (own("--s"), other("-"), Served),
+        (own("s-"), other("s"), Served),
+        (own("s"), other("-x"), Settled),
+        (own("-"), other("sx"), Served),
+        // The original has not restarted since it was copied.
+        (own(""), continued(200, 20, "-"), Served),
+        (own(""), continued(200, 20, "x"), Settled),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        assert_eq!([one.divergence(&another), another.divergence(&one)], [expected; 2], "row {index}");
+        assert_eq!(HistoryTail::parse(&another.to_string()), Some(another));
+    }
+}
+
+#[test]
+fn a_request_counts_against_a_history_that_has_restarted_in_a_loop() {
+    let looping = continued(200, 50, &"-".repeat(100));
+    assert!(continued(100, 50, "s").has_served_apart_from(&looping));
+    assert!(!continued(100, 50, "-").has_served_apart_from(&looping));
+}
+
+#[test]
+fn a_request_before_the_fork_does_not_count_against_a_witness_of_0_2_0() {
+    let witnessed = HistoryTail::parse(&continued(200, 50, "--").mark.to_string()).unwrap();
+    assert!(!continued(100, 50, "-").has_served_apart_from(&witnessed));
+    assert!(continued(100, 50, "-s").has_served_apart_from(&witnessed));
 }

@@ -57,7 +57,7 @@ pub enum Refused {
     Unrecorded(NodeId),
     /// What this peer has announced does not fit this node, such as the types of its messages.
     Incompatible(NodeId),
-    /// This peer belongs to another installation or generation, or two processes run with one id.
+    /// This peer belongs to another installation, generation or history, or two processes run with one id.
     Conflict(NodeId),
     /// A frame is longer than this node accepts.
     Oversize {
@@ -114,7 +114,10 @@ impl fmt::Display for Refused {
                 write!(f, "{node} runs an incompatible program; compare both builds")
             }
             Refused::Conflict(node) => {
-                write!(f, "{node} is of another installation or generation, or runs twice; see the warnings")
+                write!(
+                    f,
+                    "{node} is of another installation, generation or history, or runs twice; see the warnings"
+                )
             }
             Refused::Oversize { length, limit } => {
                 write!(f, "a frame of {length} bytes is longer than the {limit} that this node takes")

@@ -90,7 +90,7 @@ impl GroupAdmin {
             Some(_) => addressed(self.replica.group(), command),
             None => command.to_string(),
         };
-        let connection = self.clients.connect();
+        let connection = seedfast_node::connect_internally(&self.clients);
         connection.control(text.into_bytes().into());
         let mut answers = Vec::new();
         poll_fn(|cx| connection.poll_answers(cx, &mut answers)).await;

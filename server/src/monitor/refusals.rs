@@ -44,6 +44,12 @@ impl Monitor {
             Refused::NotAMember(node) if self.removed().contains(node) => {
                 format!("replica {} was removed and still runs: stop it", node.0)
             }
+            Refused::PeerReformatted { node, .. } if self.is_forming() => {
+                format!(
+                    "replica {} was formatted again before the cluster has formed: its log has the next step",
+                    node.0
+                )
+            }
             Refused::PeerReformatted { node, .. } => format!(
                 "replica {} has lost its promises and votes, because its data directory was formatted again: restore the \
                  original directory, or, if that is lost, on its machine {}",
@@ -100,8 +106,8 @@ impl Monitor {
         let peer = objectors.iter().next().map_or("a peer".into(), |NodeId(id)| format!("replica {id}"));
         ExitError::usage(format!(
             "{data} was formatted again, and {peer} has recorded another journal for this replica: its promises and votes \
-             are lost, so it must not vote; restore the original directory, or, if that is lost, remove this one and {}",
-            advice.for_lost(me, &data)
+             are lost, so it must not vote; restore the original directory, or, if that is lost, {}",
+            self.host.guard.advice_if_lost(&format!("remove this one and {}", advice.for_lost(me, &data)))
         ))
     }
 }

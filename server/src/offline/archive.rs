@@ -267,7 +267,7 @@ fn fill(
     let mut text = identity.encode();
     if let Some(record) = record {
         text += &format!("{SEPARATOR}{}", record.lineage);
-        text += if record.exclusion.is_some() { OUTDATED } else { "" };
+        text += if record.is_outdated() { OUTDATED } else { "" };
     }
     let version = if record.is_some() { VERSION } else { 1 };
     out.write_all(&[0; HEADER])?;

@@ -49,7 +49,7 @@ pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), 
         eprintln!("{}: the backup lacks the generation of its cluster, because {why}", machine.program());
         None
     });
-    if record.as_ref().is_some_and(|record| record.exclusion.is_some()) {
+    if record.as_ref().is_some_and(|record| record.is_outdated()) {
         eprintln!(
             "{}: {at} was superseded or has gone back in time, so its backup counts towards no majority",
             machine.program()

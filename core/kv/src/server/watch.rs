@@ -15,6 +15,7 @@ use seedfast_core::client::{Request, Response, Verb};
 use seedfast_core::runtime::Alarm;
 use seedfast_core::runtime::clients::Clients;
 use seedfast_core::{Buffer, Duration, SessionId};
+use seedfast_runtime::connect_internally;
 
 /// The default period.
 pub const PERIOD: Duration = Duration::from_millis(500);
@@ -22,8 +23,12 @@ pub const PERIOD: Duration = Duration::from_millis(500);
 /// Runs until it is dropped. It is woken by `alarm`, which no other task may set.
 pub async fn watch(mut alarm: impl Alarm, clients: Clients, service: RespService, period: Duration) {
     // Each group has a connection of its own, because a read that waits for room holds up those behind it.
-    let mut groups: Vec<_> =
-        service.settings().groups.iter().map(|group| (group.id, clients.connect(), false)).collect();
+    let mut groups: Vec<_> = service
+        .settings()
+        .groups
+        .iter()
+        .map(|group| (group.id, connect_internally(&clients), false))
+        .collect();
     let mut payload = Vec::new();
     Command::Exists { keys: Blocks::from(&[&b""[..]][..]) }.encode(&mut payload);
     let mut answers: Vec<Buffer> = Vec::new();

@@ -331,7 +331,7 @@ fn a_late_node_with_a_newer_backup_does_not_form_through_the_one_peer_that_accep
     let restored = restore_with_late_node(&site);
     restored.nodes.prints(0, "node 2 is refused, because its backup is newer");
     restored.await_seen(2, 1);
-    restored.await_status(|status| status.contains("has to compare its backup with [0] first"));
+    restored.await_status(|status| status.contains("votes only after it has met [0]"));
     assert_eq!(connect(&restored.nodes).call(&Get(1)), Ok(Value(Some(5))));
 }
 

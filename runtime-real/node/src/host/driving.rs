@@ -6,10 +6,11 @@ use crate::exit_error::ExitError;
 use crate::incarnation;
 use crate::security::SecureRuntime;
 use seedfast_boundary::{Incarnation, Input, Now, Outbox, Output, Process, Start};
+use seedfast_runtime::runtime::clients::Clients;
 use seedfast_runtime::runtime::drive::{DriveEnd, Ports, Tap, drive_wrapped};
 use seedfast_runtime::runtime::race::{Either, race};
 use seedfast_runtime::runtime::{Device, Runtime};
-use seedfast_runtime::{until_stopped, wake_connections};
+use seedfast_runtime::{client_responses, until_stopped, wake_connections};
 use tracing::{error, info};
 
 /// Shows the host every turn of the process, and passes it on to the server's own tap.
@@ -19,6 +20,10 @@ struct HostTap<'a, T> {
     /// The clocks of the current burst.
     now: Now,
     is_last_turn: bool,
+    clients: Clients,
+    is_completed: fn(&[u8]) -> bool,
+    /// Whether the guard has to learn of a request that the current burst completes.
+    awaits_request: bool,
 }
 
 /// Takes the place of the process while that may not run.
@@ -47,7 +52,15 @@ impl NodeHost {
         }
         if guard.is_admitted() {
             start.incarnation = self.count_incarnation(layout).await?;
-            let mut tap = HostTap { host: self, inner: tap, now: secure.now(), is_last_turn: false };
+            let mut tap = HostTap {
+                host: self,
+                inner: tap,
+                now: secure.now(),
+                is_last_turn: false,
+                clients: ports.clients.clone(),
+                is_completed: layout.is_completed,
+                awaits_request: false,
+            };
             let driven = drive_wrapped(secure, process, start.clone(), ports, &mut tap);
             if let Some(ended) = guard.while_admitted(driven).await {
                 return Ok(ended);
@@ -104,6 +117,9 @@ impl Process for RefusingProcess {
 
 impl<T: Tap> Tap for HostTap<'_, T> {
     fn input(&mut self, now: Now, input: &Input) {
+        if self.is_last_turn {
+            self.awaits_request = self.host.guard.awaits_request();
+        }
         self.now = now;
         self.is_last_turn = matches!(input, Input::EndOfBurst);
         if let Input::Completed { op, result } = input {
@@ -119,6 +135,9 @@ impl<T: Tap> Tap for HostTap<'_, T> {
             figures.count_burst(self.now.monotonic, self.host.secure.now().monotonic);
         }
         drop(figures);
+        if self.awaits_request && client_responses(&self.clients, outputs).any(self.is_completed) {
+            self.host.guard.note_request(&self.host.stop);
+        }
         self.inner.outputs(outputs);
     }
 

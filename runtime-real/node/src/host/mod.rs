@@ -155,10 +155,11 @@ impl NodeHost {
         self.mesh.connected_peers().and(self.mesh.reached_peers())
     }
 
-    /// Keeps the diagnostics up to date, and stops the node once it is refused.
+    /// Keeps the guard and the diagnostics up to date, and stops the node once it is refused.
     async fn watch<S: NodeService>(self: Rc<Self>, service: Rc<S>) {
         let runtime = self.runtime();
         while service.check_accepted().is_ok() {
+            self.guard.set_members(service.voters());
             self.diagnostics.update(service.members());
             runtime.sleep(runtime.now().monotonic + S::CHECK_INTERVAL).await;
         }

@@ -47,6 +47,8 @@ pub struct NodeLayout {
     pub observations: Option<ObservationSink>,
     /// Whether the process receives the number of its [incarnation](crate::incarnation). Otherwise that is always 1.
     pub numbers_incarnations: bool,
+    /// Whether a response of the process is the result of its request.
+    pub is_completed: fn(&[u8]) -> bool,
     /// Responds to inputs while the process may not run. Without it, they wait.
     pub refuse_input: Option<fn(Input, &mut Outbox)>,
 }
@@ -65,6 +67,8 @@ pub struct StoredNode {
     pub journal: JournalId,
     /// The id of the cluster, as peers compare it.
     pub transport_id: ClusterId,
+    /// The nodes that have to meet before it runs its process; `None` if it was added to a running cluster.
+    pub founders: Option<PeerSet>,
     /// The record, without this start.
     pub record: IdentityRecord,
     /// The file that is to store it.
@@ -155,7 +159,7 @@ pub trait ServerProgram: Sized + 'static {
 
 /// What the host asks of a running server. Its `metrics_text` lacks the [node's own metrics](NodeHost::metrics).
 pub trait NodeService: MonitoringRoutes + 'static {
-    /// The interval at which the host calls `members` and `check_accepted`.
+    /// The interval at which the host calls `members`, `voters` and `check_accepted`.
     const CHECK_INTERVAL: Duration;
 
     /// Serves one client of the port with this index in [`NodeLayout::client_ports`].
@@ -171,6 +175,9 @@ pub trait NodeService: MonitoringRoutes + 'static {
 
     /// Returns the present members of the cluster.
     fn members(&self) -> PeerSet;
+
+    /// Returns those that vote, or none if the node does not know them yet.
+    fn voters(&self) -> PeerSet;
 
     /// Whether turns are still being recorded, or `None` if no recording was begun.
     fn is_recording(&self) -> Option<bool>;

@@ -38,8 +38,9 @@ pub(super) async fn open<P: ServerProgram>(
     let mut assembly = ServerAssembly::new(runtime.clone(), &files, flags.clone(), owner).await?;
     assembly.secure.observations = layout.observations.clone();
     check_persistence(layout, &files).await?;
-    let StoredNode { journal, transport_id, mut record, file } =
+    let StoredNode { journal, transport_id, founders, mut record, file } =
         program.load(&runtime, &files, &mut devices).await?;
+    flags.absent.add_to(&mut record, founders, me.node)?;
 
     let mut listeners = Vec::new();
     for port in &layout.client_ports {
@@ -59,6 +60,7 @@ pub(super) async fn open<P: ServerProgram>(
     if let Some(address) = &layout.admin_port {
         listeners.extend(assembly.listen_if_possible(address).await);
     }
+    let diagnostics = assembly.diagnostics(me, &endpoint, guard.clone(), data);
     let host = NodeHost {
         node: me.node,
         data: data.clone(),
@@ -67,7 +69,7 @@ pub(super) async fn open<P: ServerProgram>(
         stop: Stop::default(),
         mesh: endpoint.watch(),
         guard,
-        diagnostics: assembly.diagnostics(me, &endpoint, data),
+        diagnostics,
         means: devices[0].means(),
         figures: RefCell::default(),
         incarnation: Cell::new(if layout.numbers_incarnations { 0 } else { starts }),

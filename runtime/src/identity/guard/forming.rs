@@ -3,8 +3,10 @@
 //! A node states only serials that it has stored. So once any node has formed, every founder would object to a directory
 //! that was formatted again, and no such directory forms without all of them. New founders may learn each other's serials
 //! through a third, so a broken link does not hold them up. Restored ones have to meet in pairs, because only the
-//! comparison of their marks shows backups of different times. A founder that was declared absent is known only to those
-//! that have met it since.
+//! comparison of their marks shows backups of different times.
+//!
+//! A founder that was declared absent is known only to those that have met it since. So it meets all that were present
+//! before it votes. If it is formatted again, it has to meet them again, and they object.
 
 use super::{IdentityGuard, PendingWrite};
 use crate::id::{NodeId, PeerSet};
@@ -29,8 +31,10 @@ pub(super) struct FormingProgress {
     pub(super) has_news: Cell<bool>,
     /// The founders that have stated this node's serials for all founders, and have met them if they are restored.
     pub(super) agreeing: Cell<PeerSet>,
-    /// The founders that a node which was absent from a restore has yet to meet.
+    /// The members that a late founder has yet to meet.
     pub(super) unmet: Cell<PeerSet>,
+    /// Whether the last peer that has objected to this directory had not formed.
+    pub(super) is_disowned_early: Cell<bool>,
     is_on_probation: Cell<bool>,
 }
 
@@ -42,6 +46,7 @@ impl FormingProgress {
             has_news: Cell::new(false),
             agreeing: Cell::new(PeerSet::one(node)),
             unmet: Cell::new(PeerSet::EMPTY),
+            is_disowned_early: Cell::new(false),
             is_on_probation: Cell::new(true),
         }
     }
@@ -72,7 +77,7 @@ impl<R: Runtime> IdentityGuard<R> {
             return self.form_after(claim);
         }
         let agrees = |node| {
-            let has_to_meet = own.generation.is_some() && claim.mark.is_some();
+            let has_to_meet = own.generation.is_some() && claim.tail.is_some();
             (!has_to_meet || claim.met.contains(node))
                 && theirs.serials.0.get(&node).is_some_and(|theirs| own.serials.0.get(&node) == Some(theirs))
         };
@@ -91,19 +96,20 @@ impl<R: Runtime> IdentityGuard<R> {
             if theirs.serials.0.get(&self.node).is_some_and(|journal| *journal != self.journal) {
                 return;
             }
-            // If each node had its own backup, that of a late one may be newer than that of any that was present.
-            if theirs.generation.as_ref().is_some_and(|generation| generation.source == 0)
-                && claim.mark.is_some()
-            {
-                if claim.met.is_empty() {
-                    return;
-                }
-                let unmet = claim.met.and(self.expected_founders()).and_not(self.forming.met.get());
+            // A release that keeps no history forms no cluster with absent founders.
+            if claim.tail.is_some() {
+                // A peer that has joined later knows the founders only by their serials.
+                let known = founders.and(theirs.serials.0.keys().copied().collect());
+                let present = if claim.met.is_empty() { known } else { claim.met };
+                let unmet = self.required_meetings(present, claim).and_not(self.forming.met.get());
                 if !claim.met.contains(self.node) && !unmet.is_empty() {
                     self.forming.unmet.set(unmet);
+                    // The operator may have to name any of them as absent.
+                    self.set_members(claim.members);
                     return self.announce_change();
                 }
-                self.record.borrow_mut().absent = founders.and_not(claim.met).without(self.node);
+                let absent = &mut self.record.borrow_mut().absent;
+                *absent = absent.or(founders.and_not(present)).and(founders).without(self.node);
             }
         }
         self.update_lineage(|own| {
@@ -112,14 +118,24 @@ impl<R: Runtime> IdentityGuard<R> {
         });
     }
 
+    /// Returns the members that a late founder has to meet, according to the claim of a formed peer. Members that were
+    /// added get its serial from the founders.
+    fn required_meetings(&self, present: PeerSet, claim: &IdentityClaim) -> PeerSet {
+        let members = if claim.members.is_empty() { present } else { claim.members };
+        let others = members.without(self.node);
+        // Once all of those founders have been removed, only their successors can object.
+        let required = if others.and(present).is_empty() { others } else { others.and(present) };
+        required.and_not(self.record().absent)
+    }
+
+    /// Notes that a peer has recorded another directory for this node, which therefore ends.
+    pub fn note_objection(&self, claim: &IdentityClaim) {
+        self.forming.is_disowned_early.set(!claim.lineage.is_formed);
+    }
+
     /// Returns what a claim states as [`met`](IdentityClaim::met).
     pub(super) fn stated_meetings(&self) -> PeerSet {
-        let lineage = &self.record().lineage;
-        match (lineage.is_formed, &lineage.generation) {
-            (false, _) => self.forming.met.get(),
-            (true, Some(_)) => self.expected_founders(),
-            (true, None) => PeerSet::EMPTY,
-        }
+        if self.lineage().is_formed { self.expected_founders() } else { self.forming.met.get() }
     }
 
     /// Stops waiting for a founder whose replacement has connected: the operator has declared its directory lost.

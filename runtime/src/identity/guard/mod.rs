@@ -4,15 +4,18 @@
 //! |---|---|
 //! | is a founder, and every other founder has stated the same serials for all of them | forms |
 //! | meets a formed peer that neither objects to it nor knows another serial for it | forms |
-//! | does so, but has its own backup and was absent from the restore | first meets all founders that were present |
+//! | does so, but was absent when the cluster formed | first meets all founders that were present, and are still members |
 //! | is a founder, and meets the replacement of another | waits for that one no longer |
 //! | meets a formed generation that replaces its own | is excluded |
-//! | lacks a mark that a peer has seen | is excluded |
+//! | lacks a mark that a peer has seen | is excluded, or refuses that peer, as `forks` decides |
+//! | was readmitted | first chooses its peers, in `readmission` |
 //!
 //! A node compares the marks itself, because a peer cannot distinguish an old directory from the late claim of an ended
 //! process. The peer records a new mark only after the node has confirmed that the former one is in its history.
 
+mod forks;
 mod forming;
+mod readmission;
 mod sentences;
 mod storing;
 
@@ -34,6 +37,7 @@ use core::future::poll_fn;
 use core::pin::{Pin, pin};
 use core::task::{Context, Poll, Waker};
 use forming::FormingProgress;
+use readmission::ReadmissionProgress;
 use storing::{PendingWrite, RecordWrites};
 
 /// Begins to store a record durably, and returns whether that has succeeded.
@@ -67,6 +71,9 @@ pub struct IdentityGuard<R: Runtime> {
     record: RefCell<IdentityRecord>,
     stored_lineage: RefCell<ClusterLineage>,
     forming: FormingProgress,
+    readmitting: ReadmissionProgress,
+    /// The nodes of which an accepted peer remembers another history.
+    contested: Cell<PeerSet>,
     writes: RecordWrites,
     /// Counts the changes of the stored lineage and of the obstacle.
     changes: Cell<u64>,
@@ -88,6 +95,8 @@ impl<R: Runtime> IdentityGuard<R> {
             record: RefCell::new(record),
             stored_lineage: RefCell::default(),
             forming: FormingProgress::new(node, founders),
+            readmitting: ReadmissionProgress::default(),
+            contested: Cell::default(),
             writes: RecordWrites::new(store),
             changes: Cell::new(0),
             waiting: RefCell::default(),
@@ -98,6 +107,9 @@ impl<R: Runtime> IdentityGuard<R> {
         runtime.spawn(guard.clone().keep_stored());
         if !guard.lineage().is_formed {
             runtime.spawn(guard.clone().end_probation());
+        }
+        if guard.is_readmitting() {
+            runtime.spawn(guard.clone().readmit());
         }
         guard
     }
@@ -117,9 +129,11 @@ impl<R: Runtime> IdentityGuard<R> {
         let record = self.record();
         IdentityClaim {
             lineage: self.stored_lineage.borrow().clone(),
-            mark: record.history.mark(self.mesh.position()),
+            tail: record.history.tail(self.mesh.position()),
             met: self.stated_meetings(),
             exclusion: record.exclusion.clone(),
+            readmission: record.readmission,
+            members: record.members,
             seen: record.seen.clone(),
         }
     }
@@ -127,6 +141,29 @@ impl<R: Runtime> IdentityGuard<R> {
     /// Notes how far the journal is durable, before any frame that depends on that is sent.
     pub fn set_position(&self, position: u64) {
         self.mesh.advance_position(position);
+    }
+
+    /// Takes the members that vote, whose majorities the guard counts.
+    pub fn set_members(&self, members: PeerSet) {
+        if self.record().members != members && !members.is_empty() {
+            self.record.borrow_mut().members = members;
+            self.schedule(PendingWrite::Immediate);
+            if !self.record().absent.is_empty() {
+                // A late founder may be waiting for one that was removed.
+                self.restate();
+            }
+            if !self.record().forks.is_empty() {
+                self.announce_change();
+            }
+        }
+    }
+
+    fn members(&self) -> PeerSet {
+        let record = self.record();
+        if !record.members.is_empty() {
+            return record.members;
+        }
+        self.forming.founders.unwrap_or_else(|| record.seen.keys().copied().chain([self.node]).collect())
     }
 
     /// Returns the journal of this node, or the one that is recorded for a peer.
@@ -143,8 +180,12 @@ impl<R: Runtime> IdentityGuard<R> {
 
     /// Decides on a peer of this generation that does not object to this node.
     pub fn judge(&self, peer: NodeId, claim: &IdentityClaim) -> PeerVerdict {
-        if let Some(mark) = claim.seen.get(&self.node)
-            && !self.record().history.contains(mark, self.mesh.position())
+        self.note_outcomes(peer, claim);
+        let is_peer_waiting = claim.readmission.is_some_and(|readmission| readmission.is_waiting());
+        let fork = self.fork_with(peer, claim);
+        if fork.is_none()
+            && !self.is_readmitting()
+            && let Some((_, seen)) = self.lacks(peer, claim)
         {
             // The peer has that mark from its backup. It is the one that has to stay out of a cluster which serves.
             if self.lineage().is_formed && claim.lineage.generation.is_some() && !claim.lineage.is_formed {
@@ -154,15 +195,22 @@ impl<R: Runtime> IdentityGuard<R> {
                     peer.0, self.node.0
                 ));
             }
-            self.exclude(Exclusion::Reverted { witness: peer, start: mark.start });
+            self.exclude(Exclusion::Reverted { witness: peer, start: seen.mark.start });
         }
-        match (&self.record().exclusion, &claim.exclusion) {
-            (Some(own), _) => {
-                PeerVerdict::Refuse(self.explain(self.node, own, &self.stored_lineage.borrow()))
-            }
-            (None, Some(theirs)) => PeerVerdict::Refuse(self.explain(peer, theirs, &claim.lineage)),
-            (None, None) => PeerVerdict::Accept,
+        if let Some(own) = &self.record().exclusion {
+            return PeerVerdict::Refuse(self.explain(self.node, own, &self.stored_lineage.borrow()));
         }
+        self.set_fork(peer, fork.filter(|_| claim.exclusion.is_none()));
+        if let Some(theirs) = &claim.exclusion {
+            return PeerVerdict::Refuse(self.explain(peer, theirs, &claim.lineage));
+        }
+        if let Some(subject) = fork {
+            return PeerVerdict::Refuse(self.explain_fork(self.forked_members().with(peer), subject));
+        }
+        if self.is_readmitting() && claim.lineage.is_formed {
+            self.note_running_peer(peer, claim);
+        }
+        if self.is_readmitting() || is_peer_waiting { PeerVerdict::Ignore } else { PeerVerdict::Accept }
     }
 
     /// Takes the lineage of an accepted peer whose directory is the recorded one.
@@ -173,7 +221,7 @@ impl<R: Runtime> IdentityGuard<R> {
             own.serials.complete(claim.lineage.serials.0.clone());
         });
         // A release that keeps no history confirms no claim.
-        if claim.mark.is_none() {
+        if claim.tail.is_none() {
             self.note_meeting(peer, claim);
         }
     }
@@ -186,9 +234,9 @@ impl<R: Runtime> IdentityGuard<R> {
             return None;
         }
         let claim = IdentityClaim::parse(peer.claim)?;
-        let mark = claim.mark?;
+        let tail = claim.tail.as_ref()?;
         self.record.borrow_mut().history.note_peer();
-        self.see(node, mark, PendingWrite::Immediate);
+        self.see_peer(node, tail, &claim);
         // A peer also confirms a claim before it objects to the journal of a founder, or reports a removal. For a
         // replacement it keeps the founder's journal on record.
         let objects = self.forming.founders.is_some()
@@ -196,10 +244,10 @@ impl<R: Runtime> IdentityGuard<R> {
         if !objects && !peer.journals.is_removed {
             self.note_meeting(node, &claim);
         }
-        let guard = Rc::downgrade(self);
+        let (guard, mark) = (Rc::downgrade(self), tail.mark);
         Some(Box::new(move |position| {
             if let Some(guard) = guard.upgrade() {
-                guard.see(node, HistoryMark { position, ..mark }, PendingWrite::Positions);
+                guard.see_position(node, HistoryMark { position, ..mark });
             }
         }))
     }
@@ -211,7 +259,13 @@ impl<R: Runtime> IdentityGuard<R> {
 
     /// Whether the node may run its process.
     pub fn is_admitted(&self) -> bool {
-        !self.is_excluded() && (self.forming.founders.is_none() || self.stored_lineage.borrow().is_formed)
+        let has_formed = self.forming.founders.is_none() || self.stored_lineage.borrow().is_formed;
+        has_formed && !self.is_excluded() && !self.is_readmitting()
+    }
+
+    /// Whether no request of a client may reach the process, because its effects would never reach a majority.
+    pub fn refuses_requests(&self) -> bool {
+        self.is_excluded() || self.is_outvoted()
     }
 
     /// Returns how often the stored lineage or the [obstacle](Self::obstacle) may have changed.
@@ -237,6 +291,10 @@ impl<R: Runtime> IdentityGuard<R> {
 
     fn announce_change(&self) {
         self.changes.update(|changes| changes + 1);
+        self.wake_waiting();
+    }
+
+    fn wake_waiting(&self) {
         self.waiting.take().into_iter().for_each(Waker::wake);
     }
 
@@ -274,16 +332,20 @@ impl<R: Runtime> IdentityGuard<R> {
     fn exclude(&self, exclusion: Exclusion) {
         if !self.is_excluded() {
             self.record.borrow_mut().exclusion = Some(exclusion);
+            // The peers learn the cause from the next claim, and no longer count on this node.
+            self.writes.has_outdated_streams.set(true);
             self.schedule(PendingWrite::Immediate);
             self.announce_change();
         }
     }
 
-    fn see(&self, node: NodeId, mark: HistoryMark, urgency: PendingWrite) {
-        let seen = &mut self.record.borrow_mut().seen;
-        if seen.get(&node).is_none_or(|known| mark.follows(known)) {
-            seen.insert(node, mark);
-            self.schedule(urgency);
+    fn see_position(&self, node: NodeId, mark: HistoryMark) {
+        if let Some(seen) = self.record.borrow_mut().seen.get_mut(&node)
+            && seen.mark.id == mark.id
+            && seen.mark.position < mark.position
+        {
+            seen.mark = mark;
+            self.schedule(PendingWrite::Positions);
         }
     }
 }

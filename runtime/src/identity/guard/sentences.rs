@@ -1,6 +1,7 @@
 //! What an operator reads about a node that does not serve, or a peer that is refused.
 
 use super::IdentityGuard;
+use super::readmission::ReadmissionStep;
 use crate::id::{NodeId, PeerSet};
 use crate::identity::{ClusterLineage, Exclusion, LineageRelation};
 use crate::runtime::Runtime;
@@ -9,21 +10,30 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+fn ids(nodes: PeerSet) -> Vec<u8> {
+    nodes.iter().map(|node| node.0).collect()
+}
+
 impl<R: Runtime> IdentityGuard<R> {
-    /// Returns why the node does not run its process.
+    /// Returns why the node does not serve.
     pub fn obstacle(&self) -> Option<String> {
         if let Some(exclusion) = &self.record().exclusion {
             return Some(self.explain(self.node, exclusion, &self.stored_lineage.borrow()));
         }
+        if self.is_outvoted() {
+            return self.fork_alarm();
+        }
+        if self.is_readmitting() {
+            return Some(self.explain_readmission());
+        }
         if self.is_admitted() {
             return None;
         }
-        let unmet: Vec<u8> = self.forming.unmet.get().iter().map(|node| node.0).collect();
-        if !unmet.is_empty() {
+        let unmet = ids(self.forming.unmet.get());
+        if let Some(first) = unmet.first() {
             return Some(format!(
-                "this node was absent from the restore, and has to compare its backup with {unmet:?} first: start them; if \
-                 one is lost, {}",
-                self.if_lost
+                "the cluster has formed without this founder, which votes only after it has met {unmet:?}: start them; if \
+                 one is lost, name it at the start of this node, as in `serve --absent {first}`"
             ));
         }
         let missing = self.expected_founders().and_not(self.forming.agreeing.get());
@@ -32,12 +42,69 @@ impl<R: Runtime> IdentityGuard<R> {
         }
         // Those that are known only wait for the others.
         let unknown: PeerSet = missing.iter().filter(|node| self.journal_of(*node).is_none()).collect();
-        let named = if unknown.is_empty() { missing } else { unknown };
-        let missing: Vec<u8> = named.iter().map(|node| node.0).collect();
+        let missing = ids(if unknown.is_empty() { missing } else { unknown });
         Some(format!(
             "the cluster forms once all of its founders have met, and {missing:?} have not: start all of them; \
-             if the cluster is new and one will never come, create the others again with --absent"
+             if the cluster is new and one will never come, name it at the start of the others, as in `serve --absent {}`",
+            missing[0]
         ))
+    }
+
+    /// Returns what the operator has to do if a peer objects to this directory and the original one is lost, as the end of
+    /// a sentence. `usual` is the advice for a cluster that has formed.
+    pub fn advice_if_lost(&self, usual: &str) -> String {
+        if !self.forming.is_disowned_early.get() {
+            return usual.into();
+        }
+        // The peer may have missed that the others have formed, so only the operator knows whether there is data.
+        format!(
+            "and no founder has been ready yet, stop all founders, and create all of their directories again; otherwise \
+             start the others with `serve --absent {}`, and once they are ready, {usual}",
+            self.node.0
+        )
+    }
+
+    /// Returns the alarm about the members that this node refuses for their history.
+    pub fn fork_alarm(&self) -> Option<String> {
+        let forked = self.forked_members();
+        let subject = *self.record().forks.get(&forked.iter().next()?)?;
+        Some(self.explain_fork(forked, subject))
+    }
+
+    pub(super) fn explain_fork(&self, others: PeerSet, NodeId(subject): NodeId) -> String {
+        let own = ids(self.mesh.view().connected_peers().and_not(others).with(self.node));
+        let others = ids(others);
+        if self.is_outvoted() {
+            return format!(
+                "node {} takes no part, because the cluster has forked, and the nodes {others:?} have gone on with another \
+                 history of node {subject}: if one of the nodes runs on the wrong directory, put the right one back; \
+                 otherwise keep this directory, which may have writes that they lack, and {}, or restore the cluster",
+                self.node.0, self.if_lost
+            );
+        }
+        format!(
+            "the cluster has forked, so the nodes {own:?} refuse the nodes {others:?}, which remember another history of \
+             node {subject}: start all members, of which a majority goes on; the others keep their data, so replace them \
+             as their logs advise, or restore the cluster"
+        )
+    }
+
+    fn explain_readmission(&self) -> String {
+        match self.readmission_step() {
+            ReadmissionStep::Rejoin => "this node was readmitted, and is about to rejoin".into(),
+            ReadmissionStep::RunWith { missing, .. } => format!(
+                "this node was readmitted, and is about to go on without the members {:?}",
+                ids(missing)
+            ),
+            ReadmissionStep::AwaitMembers(missing) => format!(
+                "this node was readmitted, and waits for a majority: start the members {:?}, or restore the cluster",
+                ids(missing)
+            ),
+            ReadmissionStep::AwaitRequest(majority) => format!(
+                "this node was readmitted, and rejoins once the nodes {:?} have completed a request: send them one",
+                ids(majority)
+            ),
+        }
     }
 
     /// Refuses a peer of another generation or installation, which may be a successor.

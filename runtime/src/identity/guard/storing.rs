@@ -25,6 +25,11 @@ pub(super) enum PendingWrite {
 /// What the guard shares with that task.
 pub(super) struct RecordWrites {
     pending: Cell<PendingWrite>,
+    /// The numbers of the last write that has begun, and of the last one that has succeeded.
+    begun: Cell<u64>,
+    stored: Cell<u64>,
+    /// Whether all streams have to end, so that the peers judge this node again, and it them.
+    pub(super) has_outdated_streams: Cell<bool>,
     task: RefCell<Option<Waker>>,
     /// It is `None` once the node is ending.
     store: RefCell<Option<RecordStore>>,
@@ -34,9 +39,21 @@ impl RecordWrites {
     pub(super) fn new(store: RecordStore) -> Self {
         RecordWrites {
             pending: Cell::new(PendingWrite::None),
+            begun: Cell::new(0),
+            stored: Cell::new(0),
+            has_outdated_streams: Cell::new(false),
             task: RefCell::new(None),
             store: RefCell::new(Some(store)),
         }
+    }
+
+    /// Returns the number of the first write that will have the record as it is now.
+    pub(super) fn next(&self) -> u64 {
+        self.begun.get() + 1
+    }
+
+    pub(super) fn has_stored(&self, write: u64) -> bool {
+        self.stored.get() >= write
     }
 }
 
@@ -65,16 +82,15 @@ impl<R: Runtime> IdentityGuard<R> {
 
     pub(super) async fn keep_stored(self: Rc<Self>) {
         let runtime = &self.runtime;
-        let mut was_excluded = self.is_excluded();
         loop {
             self.until_pending(PendingWrite::Positions).await;
-            if self.is_excluded() && !core::mem::replace(&mut was_excluded, true) {
-                // The peers learn the cause from the next claim, and no longer count on this node.
+            if self.writes.has_outdated_streams.take() {
                 self.mesh.end_arrivals();
                 self.mesh.dial_again();
             }
             let lineage = self.lineage();
             self.writes.pending.set(PendingWrite::None);
+            self.writes.begun.set(self.writes.next());
             let Some(written) = self.writes.store.borrow().as_ref().map(|store| store(self.record().clone()))
             else {
                 return;
@@ -84,6 +100,8 @@ impl<R: Runtime> IdentityGuard<R> {
                 self.schedule(PendingWrite::Immediate);
                 continue;
             }
+            self.writes.stored.set(self.writes.begun.get());
+            self.wake_waiting();
             let former = self.stored_lineage.replace(lineage.clone());
             if former != lineage {
                 self.announce_change();

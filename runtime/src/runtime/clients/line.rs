@@ -82,6 +82,8 @@ pub(super) enum DispatchResult {
 pub(super) struct ConnectionState {
     pub(super) generation: u32,
     pub(super) open: bool,
+    /// Whether a task of the server has opened it, and no client.
+    pub(super) is_internal: bool,
     pub(super) in_flight: usize,
     pub(super) requests: VecDeque<QueuedRequest>,
     /// Bytes of `requests`.

@@ -147,6 +147,21 @@ impl Clients {
         Connection { clients: self.clone(), id }
     }
 
+    pub(crate) fn connect_internally(&self) -> Connection {
+        let connection = self.connect();
+        self.0.borrow_mut().lines[connection.id.0 as u32 as usize].is_internal = true;
+        connection
+    }
+
+    /// Whether a client has this connection open.
+    pub(crate) fn is_of_client(&self, connection: ConnectionId) -> bool {
+        let shared = self.0.borrow();
+        let line = shared.lines.get(connection.0 as u32 as usize);
+        line.is_some_and(|line| {
+            line.open && !line.is_internal && u64::from(line.generation) == connection.0 >> 32
+        })
+    }
+
     /// Delivers a response of the process. It is discarded if the connection is closed.
     pub fn respond(&self, connection: ConnectionId, bytes: Buffer) {
         let mut shared = self.0.borrow_mut();

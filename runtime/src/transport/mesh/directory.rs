@@ -2,7 +2,7 @@
 //!
 //! Hosts share what they have stored in *exchanges*. An exchange is a stream of its own, which any node of the cluster
 //! may open, also one that is no peer yet. Its opener adds [`EXCHANGE`] to the receiver's id in its hello. After the
-//! hellos, each end sends one frame.
+//! hellos, each end sends one frame. An exchange that ends before those only carries the claims, also between replicas.
 
 use super::link::{self, before, encode_hello, read_hello};
 use super::records::{admit, heed, record, record_successor};
@@ -11,8 +11,10 @@ use super::{Limits, Mesh, MeshView, SharedMesh, claims};
 use crate::buffer::{Buffer, Pool};
 use crate::id::{MAX_NODES, NodeId, PeerSet};
 use crate::runtime::{Error, Membership, Runtime, Stream, Task, read, remember, write_all};
+use crate::time::Instant;
 use crate::transport::{Decoder, HELLO, Hello, JournalId, Journals, Refused, Seal};
 use alloc::rc::Rc;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::task::{Context, Poll, Waker};
 
@@ -38,6 +40,7 @@ pub(super) struct DirectoryState {
 }
 
 /// The handle with which a host changes the peers of a mesh.
+#[derive(Clone)]
 pub struct MeshControl<R: Runtime>(Rc<SharedMesh<R>>);
 
 /// Opens a mesh that states a journal, and keeps those of its peers only in memory.
@@ -148,30 +151,47 @@ impl<R: Runtime> MeshControl<R> {
     /// Sends bytes to the host of a peer, and returns its reply. The link to that peer reports the cause of a failure.
     pub async fn exchange(&self, node: NodeId, bytes: &[u8]) -> Option<Buffer> {
         let shared = &*self.0;
-        let address = shared.state.borrow().peer(node)?.address.clone();
         let deadline = shared.runtime.now().monotonic + shared.limits.hello;
         let steps = async {
-            let mut stream = shared.runtime.connect(&address).await.ok()?;
-            let (mine, usual) = encode_hello(shared, node);
-            let mut marked = Vec::new();
-            Hello { to: NodeId(node.0 + EXCHANGE), ..mine }.encode(&mut marked);
-            marked.extend_from_slice(&usual[HELLO..]);
-            stream.write(&mut marked);
-            let (theirs, journals) = read_hello(&mut stream).await?.ok()?;
-            claims::screen(shared, &mut stream, (theirs, journals), true, deadline).await?.ok()?;
-            mine.agree(&theirs).ok()?;
-            heed(shared, node, journals?).ok()?;
-            admit(shared, node, journals?.own, deadline).await.ok()?;
+            let (mut stream, journals) = open_exchange(shared, node, deadline).await?;
+            heed(shared, node, journals).ok()?;
+            admit(shared, node, journals.own, deadline).await.ok()?;
             send(shared, &mut stream, bytes).await?;
             receive(shared, node, &mut stream).await
         };
         before(shared, deadline, steps).await?
     }
+
+    /// Exchanges only the claims with a peer. Returns whether this node has accepted that of the peer.
+    pub(crate) async fn trade_claims(&self, node: NodeId) -> bool {
+        let deadline = self.0.runtime.now().monotonic + self.0.limits.hello;
+        before(&self.0, deadline, open_exchange(&self.0, node, deadline)).await.flatten().is_some()
+    }
+}
+
+/// Opens an exchange, up to the end of the claims.
+async fn open_exchange<R: Runtime>(
+    shared: &SharedMesh<R>,
+    node: NodeId,
+    deadline: Instant,
+) -> Option<(R::Stream, Journals)> {
+    let address = String::from(shared.state.borrow().peer(node)?.current_address());
+    let mut stream = shared.runtime.connect(&address).await.ok()?;
+    let (mine, usual) = encode_hello(shared, node);
+    let mut marked = Vec::new();
+    Hello { to: NodeId(node.0 + EXCHANGE), ..mine }.encode(&mut marked);
+    marked.extend_from_slice(&usual[HELLO..]);
+    stream.write(&mut marked);
+    let (theirs, journals) = read_hello(&mut stream).await?.ok()?;
+    claims::screen(shared, &mut stream, (theirs, journals), true, deadline).await?.ok()?;
+    mine.agree(&theirs).ok()?;
+    Some((stream, journals?))
 }
 
 /// Whether a hello opens an exchange in which this mesh would take part.
 pub(super) fn is_exchange<R: Runtime>(shared: &SharedMesh<R>, hello: &Hello) -> bool {
-    hello.to.0 >= EXCHANGE && host(shared).is_some()
+    let state = shared.state.borrow();
+    hello.to.0 >= EXCHANGE && (state.directory.is_some() || state.claims.is_some())
 }
 
 /// Completes an exchange whose hellos have been read and written.
@@ -182,6 +202,7 @@ pub(super) async fn reply<R: Runtime>(
     journals: Option<Journals>,
 ) -> Option<()> {
     write_all(stream, &[]).await.ok()?;
+    host(shared)?;
     mine.agree(&Hello { to: NodeId(theirs.to.0 - EXCHANGE), ..theirs }).ok()?;
     let from = Some(theirs.from).filter(|from| *from != shared.me && usize::from(from.0) < MAX_NODES)?;
     admit(shared, from, journals?.own, shared.runtime.now().monotonic + shared.limits.hello).await.ok()?;

@@ -36,7 +36,7 @@ pub(super) async fn run(
     // A larger device hides how far the last start has come.
     let is_same_size = own.record.history.device_bytes() == bytes;
     let has_seen_more = |peer: &_| {
-        let seen = stored(nodes, *peer).and_then(|record| record.seen.get(&own.node).copied());
+        let seen = stored(nodes, *peer).and_then(|record| Some(record.seen.get(&own.node)?.mark));
         seen.filter(|seen| seen.directory == copied.directory).is_some_and(|seen| {
             seen.start > copied.start
                 || (is_same_size && seen.start == copied.start && seen.position > copied.position)
