@@ -86,6 +86,9 @@ fn main() -> ExitCode {
         "lazy-maps" => lazy_map::lazy_maps().main(),
         "surveyor" => Protocol::new(name, 3, |_| surveyor::Surveyor::default()).main(),
         "template" => Protocol::new("template", 3, |_| template::RegisterNode::default()).main(),
+        "rejoining" => {
+            Protocol::new("tally", 3, |_| template::RegisterNode::default()).recovers_lost_data().main()
+        }
         "fixed" => {
             Protocol::new(name, 3, Tally::new).setting("factor", 1, 1..=3).fixed_setting("factor").main()
         }

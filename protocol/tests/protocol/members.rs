@@ -219,6 +219,34 @@ fn a_node_rejoins_twice_and_none_of_its_lost_disks_returns() {
 }
 
 #[test]
+fn a_node_that_rejoins_as_its_message_advises_keeps_later_writes() {
+    let club = ClubSite::new("rejoining");
+    (0..3).for_each(|node| club.format(node, "--cluster CLUSTER"));
+    let [first, second, third] = [0, 1, 2].map(|node| club.serve(node, ""));
+    let call = |node: u8, request: &str, response: &str| {
+        let line = format!("call {request} --cluster CLUSTER --id {node} --timeout 60s");
+        wait_for(response, || club.expect(&line, 0, "").find(response));
+    };
+    call(1, "Put(1,5)", "Written");
+    drop(second);
+    club.lose(1, "lost");
+    club.format(1, "--cluster CLUSTER");
+    club.expect(
+        "serve --id 1",
+        2,
+        "if it is lost, create a new directory for this node with `format --rejoin`",
+    );
+    club.lose(1, "formatted");
+    club.format(1, "--rejoin @0");
+    let _second = club.serve(1, "");
+    drop(third);
+    call(1, "Put(2,6)", "Written");
+    drop(first);
+    let _third = club.serve(2, "");
+    call(2, "Get(2)", "Value(Some(6))");
+}
+
+#[test]
 fn a_spare_joins_a_local_cluster_and_wrong_attempts_are_refused() {
     let club = ClubSite::new("club");
     let _local = club.start(&format!("local --port {} --size 1MiB", club.site.port));

@@ -227,6 +227,27 @@ mod tests {
     }
 
     #[test]
+    fn the_lines_about_forks_are_read_and_written_as_stored() {
+        let stored = include_str!("../tests/history-1-forked");
+        let (sequence, record) = decode(stored.as_bytes()).unwrap();
+        assert!(record.readmission.is_some() && record.forks.len() == 1 && record.members.len() == 3);
+        assert_eq!(encode(sequence, &record), stored);
+    }
+
+    #[test]
+    fn the_largest_record_fits_its_copy() {
+        let (number, id, end) = (1_u64 << 36, format!("{:x}", u64::MAX), u64::MAX);
+        let earlier = format!(" {number}:{id}:{end}").repeat(16);
+        let mut text = STORED.to_owned();
+        for node in 0..64 {
+            text += &format!("fork: {node} {node}\n");
+            text += &format!("seen: {node} {id} {number} {id} {end} served={number} abandoned{earlier}\n");
+        }
+        text += &format!("start: {number} {id} {end}\n").repeat(1000);
+        assert!(encode(u64::MAX, &IdentityRecord::parse(&text).unwrap()).len() < COPY);
+    }
+
+    #[test]
     fn one_whole_copy_suffices_and_a_newer_format_is_refused() {
         let record = read([STORED, STORED]).unwrap();
         let flipped = STORED.replace("format: 1", "format: 3");

@@ -16,7 +16,7 @@
 //! | 48 | 8 | length of the journal |
 //! | 56 | 4 | length of the text |
 //! | 64 | 8 | checksum of the text, seeded as the header's |
-//! | 128 | | the text: that of the file `identity`, and in version 2 the line `lineage:`, the lines of the lineage, and `outdated: true` if the replica was excluded |
+//! | 128 | | the text: that of the file `identity`, and in version 2 the line `lineage:`, the lines of the lineage, and `outdated: true` if the replica was excluded or outvoted |
 //! | | | the parts |
 //!
 //! A part is a range of the journal, at most 1 MiB: checksum of the rest of the part, seeded with the part's index from

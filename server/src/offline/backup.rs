@@ -51,7 +51,7 @@ pub(crate) fn run(options: &cli::Backup, machine: &ServedMachine) -> Result<(), 
     });
     if record.as_ref().is_some_and(|record| record.is_outdated()) {
         eprintln!(
-            "{}: {at} was superseded or has gone back in time, so its backup counts towards no majority",
+            "{}: {at} was superseded, has gone back in time or has forked, so its backup counts towards no majority",
             machine.program()
         );
     }

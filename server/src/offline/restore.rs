@@ -60,6 +60,10 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
             source.cluster.0, other.identity.cluster.0
         )));
     }
+    // An outdated replica may have votes of another history, which must not overrule those of the replicas that went on.
+    if archives.iter().filter(|archive| !archive.is_outdated).count() > archives.len() / 2 {
+        archives.retain(|archive| !archive.is_outdated);
+    }
     if source.version <= LAST_AMBIGUOUS_VERSION {
         options.backups.iter().try_for_each(|path| check_meaning(path, &machine.for_cluster(&source)))?;
     }

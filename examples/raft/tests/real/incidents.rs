@@ -2,123 +2,13 @@
 
 mod clients;
 
-use crate::nodes::{RealNodes, free_address};
-use crate::{PATIENCE, RAFT, connect, repeat_until};
-use raft::Raft;
+use crate::nodes::free_address;
+use crate::site::{ALL, REVERTED, Site, assert_refused};
+use crate::{PATIENCE, connect, repeat_until};
 use raft::StoreRequest::{Get, HandOver, Put};
 use raft::StoreResponse::{Done, Value, Written};
 use seedfast::prelude::NodeId;
-use seedfast::{CallError, Client};
 use seedfast_node::launcher::{POLL_INTERVAL, poll, run_to_success};
-use std::process::Command;
-use std::time::Duration;
-use tempfile::TempDir;
-
-const ALL: [u8; 3] = [0, 1, 2];
-const REVERTED: &str = "node 1 takes no part, because its directory has gone back in time";
-
-/// Three nodes, all of which are ready and have seen each other.
-struct Site {
-    directory: TempDir,
-    nodes: RealNodes,
-}
-
-impl Site {
-    fn new() -> Self {
-        let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let nodes = RealNodes::with_sizes(RAFT, directory.path(), &["1MiB"; 3]);
-        let site = Site { directory, nodes };
-        site.await_connected();
-        site
-    }
-
-    /// Returns a site without running nodes, whose directories are restored from the folder `backup` of this one. It has
-    /// new addresses except for the nodes in `reused`.
-    fn restore(&self, flags: &str, reused: &[u8]) -> Site {
-        let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let mut nodes = RealNodes::unformatted(RAFT, directory.path(), 3);
-        nodes.addresses.extend(reused.iter().map(|node| (*node, self.nodes.addresses[node].clone())));
-        nodes.cluster = nodes.list(&ALL);
-        for node in ALL {
-            let backup = self.directory.path().join(format!("backup/node-{node}"));
-            let mut restore = nodes.command(&format!("restore {flags} --cluster {} --from", nodes.cluster));
-            run_to_success(restore.arg(backup)).unwrap();
-        }
-        Site { directory, nodes }
-    }
-
-    fn shell(&self, line: &str) {
-        run_to_success(Command::new("sh").args(["-ec", line]).current_dir(&self.directory)).unwrap();
-    }
-
-    fn start(&mut self, nodes: &[u8]) {
-        nodes.iter().for_each(|node| self.nodes.start(*node));
-    }
-
-    fn status(&self) -> String {
-        let output =
-            self.nodes.command(&format!("status --cluster {}", self.nodes.cluster)).output().unwrap();
-        String::from_utf8(output.stdout).unwrap()
-    }
-
-    #[track_caller]
-    fn await_status(&self, holds: impl Fn(&str) -> bool) {
-        assert!(
-            poll(PATIENCE, POLL_INTERVAL, || holds(&self.status()).then_some(())).is_some(),
-            "{}",
-            self.status()
-        );
-    }
-
-    #[track_caller]
-    fn await_connected(&self) {
-        self.await_status(|status| {
-            status.contains("3 of 3 members are ready") && !status.contains("not connected")
-        });
-    }
-
-    /// Waits until `witness` has stored that it has seen the present start of `node`.
-    fn await_seen(&self, witness: u8, node: u8) {
-        let history = |node| {
-            std::fs::read_to_string(self.directory.path().join(format!("raft-data/node-{node}/history")))
-        };
-        let own = history(node).unwrap();
-        let start =
-            own.split('\0').next().unwrap().lines().rfind(|line| line.starts_with("start: ")).unwrap();
-        let has_seen = || history(witness).ok()?.find(start.trim_start_matches("start:"));
-        poll(PATIENCE, POLL_INTERVAL, has_seen).expect("a stored mark");
-    }
-
-    fn put(&self, key: u64, value: u64) {
-        repeat_until(&mut connect(&self.nodes), Put(key, value), Written);
-    }
-
-    /// Takes a cold backup, and leaves the nodes stopped.
-    fn back_up(&mut self) {
-        self.nodes.kill(&ALL);
-        self.shell("cp -a raft-data backup");
-    }
-
-    #[track_caller]
-    fn expect(&self, line: &str, code: i32, part: &str) {
-        let output = self.nodes.command(line).output().unwrap();
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(output.status.code() == Some(code) && text.contains(part), "{text}");
-    }
-}
-
-/// Checks that a read gets no response, until the error has this cause. Returns the client.
-#[track_caller]
-fn assert_refused(client: Client<Raft>, cause: &str) -> Client<Raft> {
-    let mut client = client.with_timeout(Duration::from_secs(1));
-    let has_cause = || match client.call(&Get(1)) {
-        Ok(response) => panic!("it was served: {response:?}"),
-        Err(CallError::NotExecuted(why) | CallError::InDoubt(why)) => why.find(cause),
-        Err(other) => panic!("{other}"),
-    };
-    poll(PATIENCE, POLL_INTERVAL, has_cause).expect(cause);
-    client.with_timeout(PATIENCE)
-}
 
 #[test]
 fn a_rehearsal_at_a_former_address_gets_neither_the_nodes_nor_the_clients() {
@@ -137,6 +27,9 @@ fn a_rehearsal_at_a_former_address_gets_neither_the_nodes_nor_the_clients() {
     let mut client = assert_refused(client, "another installation");
     site.start(&[0, 1]);
     assert_eq!(client.call(&Get(1)), Ok(Value(Some(5))));
+    drop(rehearsal);
+    site.start(&[2]);
+    site.assert_writes_survive(ALL);
 }
 
 #[test]
@@ -168,6 +61,8 @@ fn stale_nodes_serve_no_more_until_they_are_readmitted() {
     }
     site.start(&[1, 2]);
     assert_eq!(connect(&site.nodes).call(&Get(1)), Ok(Value(Some(5))));
+    site.start(&[0]);
+    site.assert_writes_survive(ALL);
 }
 
 #[test]
@@ -190,6 +85,7 @@ fn a_client_follows_neither_of_two_rivals_and_a_restore_can_name_both() {
     third.start(&ALL);
     third.await_connected();
     assert_eq!(running.call(&Get(1)), Ok(Value(Some(5))));
+    third.assert_writes_survive(ALL);
 }
 
 #[test]
@@ -219,6 +115,8 @@ fn a_directory_from_before_a_start_takes_no_part_however_often_it_restarts() {
     site.shell("rm -r raft-data/node-1; mv latest raft-data/node-1");
     site.start(&[1]);
     assert_eq!(connect(&site.nodes).call(&Get(1)), Ok(Value(Some(5))));
+    site.start(&[0]);
+    site.assert_writes_survive([0, 2, 1]);
 }
 
 #[test]
@@ -246,8 +144,11 @@ fn a_snapshot_within_one_start_takes_no_part_also_after_grow_until_the_loss_is_a
     );
     site.expect("readmit --data raft-data/node-1", 2, "add --accept-loss");
     site.expect("readmit --data raft-data/node-1 --accept-loss", 0, "takes part again");
-    site.start(&ALL);
+    site.start(&[0, 2]);
+    site.assert_value(1, Some(20));
+    site.start(&[1]);
     site.await_connected();
+    site.assert_writes_survive([0, 2, 1]);
 }
 
 #[test]
@@ -284,6 +185,12 @@ fn backups_of_different_times_never_form() {
     restored.start(&ALL);
     restored.nodes.prints(0, "node 0 takes no part, because its backup is older");
     assert_refused(connect(&restored.nodes), "its backup is older");
+
+    site.shell("rm -r backup");
+    site.back_up();
+    let mut again = site.restore("--found again --supersede", &[]);
+    again.start(&ALL);
+    again.assert_writes_survive(ALL);
 }
 
 /// Restores nodes 0 and 1 from the backup and writes to them, then starts node 2 from its newer directory.
@@ -311,12 +218,20 @@ fn a_late_node_with_a_newer_backup_stays_out_of_a_restore_that_serves() {
     site.await_seen(2, 0);
     site.await_seen(2, 1);
     site.nodes.kill(&ALL);
-    let restored = restore_with_late_node(&site);
+    let mut restored = restore_with_late_node(&site);
     [0, 1]
         .into_iter()
         .for_each(|node| restored.nodes.prints(node, "node 2 is refused, because its backup is newer"));
     restored.await_status(|status| status.contains("not ready: the cluster forms once"));
     assert_eq!(connect(&restored.nodes).call(&Get(1)), Ok(Value(Some(5))));
+
+    restored.nodes.kill(&[2]);
+    restored.shell("rm -r raft-data/node-2");
+    let restore = format!("restore --found fire --supersede --cluster {} --from", restored.nodes.cluster);
+    run_to_success(restored.nodes.command(&restore).arg(site.directory.path().join("backup/node-2")))
+        .unwrap();
+    restored.start(&[2]);
+    restored.assert_writes_survive(ALL);
 }
 
 /// Node 1 has nothing against the backup of node 2, because it had ended before the first backup.
@@ -328,11 +243,14 @@ fn a_late_node_with_a_newer_backup_does_not_form_through_the_one_peer_that_accep
     site.put(3, 4);
     site.await_seen(2, 0);
     site.nodes.kill(&[0, 2]);
-    let restored = restore_with_late_node(&site);
+    let mut restored = restore_with_late_node(&site);
     restored.nodes.prints(0, "node 2 is refused, because its backup is newer");
     restored.await_seen(2, 1);
     restored.await_status(|status| status.contains("votes only after it has met [0]"));
     assert_eq!(connect(&restored.nodes).call(&Get(1)), Ok(Value(Some(5))));
+    restored.nodes.kill(&[2]);
+    restored.replace(2);
+    restored.assert_writes_survive([0, 1, 3]);
 }
 
 #[test]
@@ -340,14 +258,7 @@ fn two_founders_with_empty_disks_wait_for_the_third_which_ends_them() {
     let mut site = Site::new();
     site.put(1, 5);
     site.nodes.kill(&ALL);
-    site.shell("rm -r raft-data/node-1 raft-data/node-2");
-    for node in [1, 2] {
-        site.expect(
-            &format!("format --id {node} --size 1MiB --cluster {}", site.nodes.cluster),
-            0,
-            "of cluster",
-        );
-    }
+    site.format(&[1, 2], "");
     site.start(&[1, 2]);
     assert_refused(connect(&site.nodes), "forms once all of its founders have met");
     site.start(&[0]);

@@ -4,6 +4,7 @@
 
 mod backups;
 mod devices;
+mod forks;
 mod guide;
 mod incidents;
 mod intruders;
@@ -11,7 +12,9 @@ mod members;
 mod nodes;
 mod readme;
 mod releases;
+mod remedies;
 mod restores;
+mod site;
 mod traces;
 
 use nodes::RealNodes;

@@ -111,6 +111,14 @@ impl RealNodes {
         std::fs::read_to_string(self.log(node)).unwrap_or_default()
     }
 
+    /// Waits until a node has exited with 2, and checks that its log contains `part`.
+    #[track_caller]
+    pub(crate) fn refuses(&mut self, node: u8, part: &str) {
+        let status = self.running.remove(&node).and_then(|mut process| process.wait_for(PATIENCE));
+        assert_eq!(status.and_then(|status| status.code()), Some(2), "{}", self.output(node));
+        self.prints(node, part);
+    }
+
     /// Sends a signal to a node.
     pub(crate) fn signal(&self, node: u8, name: &str) {
         signal(&self.running[&node], name).expect("the node runs");

@@ -190,8 +190,8 @@ impl<R: Runtime> IdentityGuard<R> {
             // The peer has that mark from its backup. It is the one that has to stay out of a cluster which serves.
             if self.lineage().is_formed && claim.lineage.generation.is_some() && !claim.lineage.is_formed {
                 return PeerVerdict::Refuse(format!(
-                    "node {} is refused, because its backup is newer than that of node {}: restore it from a backup of \
-                     the same stop, or replace it",
+                    "node {} is refused, because its backup is newer than that of node {}: restore it from the same \
+                     backup as the others, or replace it",
                     peer.0, self.node.0
                 ));
             }

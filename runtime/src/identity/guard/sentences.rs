@@ -151,7 +151,7 @@ impl<R: Runtime> IdentityGuard<R> {
             {
                 format!(
                     "node {node} takes no part, because its backup is older than that of node {witness}: restore all nodes \
-                     from the backups of one stop of the cluster"
+                     from one `backup`, or from the copies of one stop of the cluster"
                 )
             }
             Exclusion::Reverted { witness: NodeId(witness), .. } => format!(

@@ -1,7 +1,8 @@
 //! Which replicas belong together: a second process of one replica, a second installation with the id of the first, and
-//! in the modules the forming of a cluster, restores, and directories that have gone back in time.
+//! in the modules the forming of a cluster, restores, directories that have gone back in time, and the remedies.
 
 mod forming;
+mod remedies;
 mod restores;
 mod reverted;
 
@@ -22,6 +23,19 @@ fn formed(flags: &[&str]) -> Cluster {
 
 fn set(cluster: &Cluster, key: &str, value: &str) {
     assert_eq!(cluster.anywhere(&["SET", key, value]), "+OK");
+}
+
+/// Checks that writes survive the failure of one of three running replicas. Only the last of them has the writes
+/// afterwards, so that should be the one which a remedy has changed.
+#[track_caller]
+fn assert_writes_survive(cluster: &mut Cluster, [absent, failing, remedied]: [usize; 3]) {
+    let keys = || (0..10).map(|number| format!("later{number}"));
+    (0..3).for_each(|index| cluster.wait_for_readyz(index, "200", "ready"));
+    cluster.kill(absent);
+    keys().for_each(|key| set(cluster, &key, &key));
+    cluster.kill(failing);
+    cluster.serve(absent);
+    keys().for_each(|key| assert_eq!(cluster.anywhere(&["GET", &key]), key, "{remedied} has lost a write"));
 }
 
 /// Backs up a stopped replica, and returns the file.

@@ -1,6 +1,6 @@
 //! What a restored cluster means for the one that was backed up, and for its native clients.
 
-use super::{formed, readmit, restore, save, set, wait_for_exclusion};
+use super::{assert_writes_survive, formed, readmit, restore, save, set, wait_for_exclusion};
 use crate::common::{Cluster, Node, Resp, Temporary, command, encoded, free_ports, new_node, wait_until};
 use crate::offline::releases::unpack;
 use seedfast_core::client::{Request, Response, Status, Verb};
@@ -203,8 +203,9 @@ fn a_stale_majority_stops_serving_when_it_meets_its_successor_until_it_is_readmi
         assert_eq!(old.terminate(index), Some(0));
         readmit(&old, index, "").ended(0).with("serves again");
     }
-    (0..2).for_each(|index| old.serve(index));
+    old.serve_all();
     assert_eq!(old.ask(&["GET", "color"]), "blue");
+    assert_writes_survive(&mut old, [2, 0, 1]);
 }
 
 #[test]
@@ -222,7 +223,7 @@ fn rivals_stop_no_replica_and_get_no_client_until_a_restore_names_them() {
 
     (0..3).for_each(|index| second.kill(index));
     let flags = "--found third --supersede --also-supersede first";
-    let third = restored(on_machine_of(&first.nodes[2], 3), &backup, flags);
+    let mut third = restored(on_machine_of(&first.nodes[2], 3), &backup, flags);
     (0..2).for_each(|index| wait_for_exclusion(&first, index, "restored as `third`"));
     // The original is stale too, but has met no successor.
     old.serve(0);
@@ -230,6 +231,7 @@ fn rivals_stop_no_replica_and_get_no_client_until_a_restore_names_them() {
     let mut client = client_of(third.nodes.iter().chain(&old.nodes).chain(&first.nodes[..2]));
     assert_eq!(increment(&mut client), 1);
     assert_eq!(third.ask(&["GET", "counter"]), "1");
+    assert_writes_survive(&mut third, [0, 1, 2]);
 }
 
 #[test]

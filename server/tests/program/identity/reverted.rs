@@ -1,6 +1,6 @@
 //! Data directories that have gone back in time, and accidents that must not look like that.
 
-use super::{copy, formed, readmit, restore, save, set, wait_for_exclusion};
+use super::{assert_writes_survive, copy, formed, readmit, restore, save, set, wait_for_exclusion};
 use crate::common::{Cluster, ask, command, contents, signal, wait_until};
 use std::fs;
 
@@ -51,7 +51,7 @@ fn a_directory_from_before_a_start_takes_no_part_until_its_loss_is_accepted() {
     cluster.succeed(&["leader", "move", "--to", "3"]);
     assert_eq!(cluster.anywhere(&["GET", "color"]), "blue");
     cluster.restart(2);
-    cluster.wait_until_ready();
+    assert_writes_survive(&mut cluster, [0, 1, 2]);
 }
 
 /// Reverts the third replica to a moment within its only start. Only the first one has seen more, and all are stopped.
@@ -79,7 +79,8 @@ fn a_snapshot_from_within_a_start_is_detected_however_much_it_restarts_and_write
             cluster.restart(2);
         }
         cluster.serve(0);
-        wait_for_exclusion(&cluster, 2, REVERTED);
+        cluster.wait_for_readyz(0, "503", "have gone on with another history of node 3");
+        assert_eq!(cluster.anywhere(&["GET", "key0"]), "later");
     }
 }
 
