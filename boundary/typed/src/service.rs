@@ -110,7 +110,8 @@ pub fn is_administrative<S: TypedService>(request: &[u8]) -> bool {
 
 /// Whether these bytes are a response that is the result of its request.
 pub fn is_completed<S: TypedService>(response: &[u8]) -> bool {
-    decode(response).is_ok_and(|response| S::disposition(&response) == Disposition::Completed)
+    decode::<(u64, S::Response)>(response)
+        .is_ok_and(|(_, response)| S::disposition(&response) == Disposition::Completed)
 }
 
 /// The [`Process`] of a [`TypedService`].

@@ -235,9 +235,7 @@ impl<R: Runtime> NodeScreen<R> {
             return PeerVerdict::Accept;
         }
 
-        if let refused @ (PeerVerdict::Refuse(_) | PeerVerdict::Ignore) =
-            self.guard.judge(node, &claim.identity)
-        {
+        if let refused @ PeerVerdict::Refuse(_) = self.guard.judge(node, &claim.identity) {
             return refused;
         }
         let book = self.roster.book();

@@ -128,6 +128,10 @@ impl IdentityRecord {
             Some(Exclusion::Reverted { start, .. }) => start,
             Some(Exclusion::Superseded(_)) | None => 0,
         };
+        // The peers that have gone back with this node may have been excluded without its knowledge.
+        for seen in self.seen.values_mut() {
+            seen.is_abandoned |= seen.is_unserved();
+        }
         self.readmission = Some(Readmission { gap: self.history.skip_lost_starts(seen), companions: None });
     }
 

@@ -23,7 +23,7 @@ pub struct HistoryTail {
     pub(super) earlier: Vec<RecordedStart>,
     /// As in [`DirectoryHistory`](super::DirectoryHistory); `None` if the node's release does not state it.
     pub(super) served: Option<u64>,
-    /// Whether the node was excluded in this history, for lacking what a peer has seen.
+    /// Whether the node was excluded in this history for lacking what a peer has seen, or its observer has accepted a loss.
     pub(super) is_abandoned: bool,
 }
 

@@ -13,6 +13,7 @@ fn after_lost_start() -> Site {
     let mut site = Site::new();
     site.back_up();
     site.start(&ALL);
+    site.await_connected();
     site.put(1, 5);
     [0, 1].into_iter().for_each(|node| site.await_seen(2, node));
     site.nodes.kill(&ALL);
@@ -95,14 +96,13 @@ fn a_run_from_an_old_volume_stops_none_of_the_others() {
     let mut site = with_lagging_node();
     site.swap(&[0], "backup", "latest");
     // Node 1 accepts the copy, and is no witness against the latest directory once the copy has been excluded.
-    site.start(&[0]);
-    site.nodes.prints(0, "listening");
-    site.start(&[1]);
+    site.start(&[0, 1]);
+    site.await_status(|status| status.contains("2 of 3 members are ready"));
     site.await_seen(1, 0);
     site.start(&[2]);
-    site.await_stored(1, "abandoned");
-    site.nodes.kill(&[0]);
+    site.await_stored(0, "excluded: reverted");
     site.put(2, 6);
+    site.nodes.kill(&[0]);
     site.swap(&[0], "latest", "wrong");
     site.start(&[0]);
     site.assert_writes_survive([2, 1, 0]);
@@ -113,6 +113,7 @@ fn a_run_from_the_volume_of_an_abandoned_history_stops_none_of_the_others() {
     let mut site = after_lost_start();
     site.swap(&ALL, "backup", "abandoned");
     site.start(&ALL);
+    site.await_connected();
     [0, 1].into_iter().for_each(|node| site.await_seen(node, 2));
     site.nodes.kill(&[2]);
     site.swap(&[2], "abandoned", "latest");

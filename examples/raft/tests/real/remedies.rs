@@ -38,6 +38,7 @@ fn a_reverted_node_is_replaced() {
     let mut site = Site::new();
     site.back_up();
     site.start(&ALL);
+    site.await_connected();
     site.put(1, 5);
     site.await_seen(0, 1);
     site.nodes.kill(&[1]);
@@ -157,7 +158,6 @@ fn formatted_again_before_forming() -> Site {
     let mut site = Site::unformatted();
     site.format(&ALL, "");
     site.start(&[0, 2]);
-    site.await_seen(0, 2);
     site.await_stored(0, " 2=");
     site.nodes.kill(&[2]);
     site.format(&[2], "");

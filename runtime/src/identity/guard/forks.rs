@@ -66,16 +66,13 @@ impl<R: Runtime> IdentityGuard<R> {
         if !self.lineage().is_formed || !claim.lineage.is_formed {
             return None;
         }
-        let witnessed = self.witnesses(peer, claim);
-        if let Some((own, seen)) = self.lacks(peer, claim)
-            && (witnessed.is_some() || own.has_served_apart_from(seen))
-        {
-            return Some(self.node);
+        match (self.lacks(peer, claim), self.witnesses(peer, claim)) {
+            (Some(_), Some(_)) => Some(self.node),
+            // A node that is about to be excluded is kept apart from no peer, whatever else the two remember.
+            (Some((own, seen)), None) => own.has_served_apart_from(seen).then_some(self.node),
+            (None, Some((theirs, seen))) => theirs.has_served_apart_from(&seen).then_some(peer),
+            (None, None) => self.third_nodes(peer, claim, Divergence::Served).iter().next(),
         }
-        if witnessed.is_some_and(|(theirs, seen)| theirs.has_served_apart_from(&seen)) {
-            return Some(peer);
-        }
-        self.third_nodes(peer, claim, Divergence::Served).iter().next()
     }
 
     /// Returns the other nodes whose histories, as this node and a peer have seen them, relate in this way.
@@ -125,8 +122,9 @@ impl<R: Runtime> IdentityGuard<R> {
     /// that was down takes the side of the first peers that it meets, and never carries votes from one side to the other.
     pub(super) fn see_peer(&self, peer: NodeId, theirs: &HistoryTail, claim: &IdentityClaim) {
         // Both have accepted each other, so a former history of the peer no longer counts.
-        let is_replaced =
-            |seen: &HistoryTail| seen.mark.directory != theirs.mark.directory || seen.has_forked_from(theirs);
+        let is_replaced = |seen: &HistoryTail| {
+            seen.mark.directory != theirs.mark.directory || seen.is_abandoned || seen.has_forked_from(theirs)
+        };
         self.record.borrow_mut().seen.retain(|node, seen| *node != peer || !is_replaced(seen));
         self.add_seen(peer, theirs);
         if self.lineage().is_formed && claim.lineage.is_formed {

@@ -38,6 +38,7 @@ use core::pin::{Pin, pin};
 use core::task::{Context, Poll, Waker};
 use forming::FormingProgress;
 use readmission::ReadmissionProgress;
+use sentences::explain_readmitted;
 use storing::{PendingWrite, RecordWrites};
 
 /// Begins to store a record durably, and returns whether that has succeeded.
@@ -181,7 +182,6 @@ impl<R: Runtime> IdentityGuard<R> {
     /// Decides on a peer of this generation that does not object to this node.
     pub fn judge(&self, peer: NodeId, claim: &IdentityClaim) -> PeerVerdict {
         self.note_outcomes(peer, claim);
-        let is_peer_waiting = claim.readmission.is_some_and(|readmission| readmission.is_waiting());
         let fork = self.fork_with(peer, claim);
         if fork.is_none()
             && !self.is_readmitting()
@@ -204,13 +204,17 @@ impl<R: Runtime> IdentityGuard<R> {
         if let Some(theirs) = &claim.exclusion {
             return PeerVerdict::Refuse(self.explain(peer, theirs, &claim.lineage));
         }
-        if let Some(subject) = fork {
-            return PeerVerdict::Refuse(self.explain_fork(self.forked_members().with(peer), subject));
+        if let Some(why) = fork.and_then(|_| self.explain_fork(self.forked_members().with(peer))) {
+            return PeerVerdict::Refuse(why);
         }
-        if self.is_readmitting() && claim.lineage.is_formed {
+        if self.is_readmitting() {
             self.note_running_peer(peer, claim);
+            return PeerVerdict::Refuse(explain_readmitted(self.node));
         }
-        if self.is_readmitting() || is_peer_waiting { PeerVerdict::Ignore } else { PeerVerdict::Accept }
+        match claim.readmission {
+            Some(theirs) if theirs.is_waiting() => PeerVerdict::Refuse(explain_readmitted(peer)),
+            Some(_) | None => PeerVerdict::Accept,
+        }
     }
 
     /// Takes the lineage of an accepted peer whose directory is the recorded one.

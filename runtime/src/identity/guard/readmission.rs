@@ -76,6 +76,9 @@ impl<R: Runtime> IdentityGuard<R> {
     }
 
     pub(super) fn note_running_peer(&self, peer: NodeId, claim: &IdentityClaim) {
+        if !claim.lineage.is_formed {
+            return;
+        }
         let served = claim.tail.as_ref().and_then(|tail| tail.served).unwrap_or_default();
         let loss = match claim.readmission {
             Some(readmission) if readmission.is_waiting() => PeerLoss::Waiting,

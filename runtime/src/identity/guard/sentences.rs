@@ -14,6 +14,12 @@ fn ids(nodes: PeerSet) -> Vec<u8> {
     nodes.iter().map(|node| node.0).collect()
 }
 
+pub(super) fn explain_readmitted(NodeId(node): NodeId) -> String {
+    format!(
+        "node {node} was readmitted, and connects once it has chosen its peers: if that lasts, see its status"
+    )
+}
+
 impl<R: Runtime> IdentityGuard<R> {
     /// Returns why the node does not serve.
     pub fn obstacle(&self) -> Option<String> {
@@ -66,27 +72,26 @@ impl<R: Runtime> IdentityGuard<R> {
 
     /// Returns the alarm about the members that this node refuses for their history.
     pub fn fork_alarm(&self) -> Option<String> {
-        let forked = self.forked_members();
-        let subject = *self.record().forks.get(&forked.iter().next()?)?;
-        Some(self.explain_fork(forked, subject))
+        self.explain_fork(self.forked_members())
     }
 
-    pub(super) fn explain_fork(&self, others: PeerSet, NodeId(subject): NodeId) -> String {
+    pub(super) fn explain_fork(&self, others: PeerSet) -> Option<String> {
+        let NodeId(subject) = *self.record().forks.get(&others.iter().next()?)?;
         let own = ids(self.mesh.view().connected_peers().and_not(others).with(self.node));
         let others = ids(others);
         if self.is_outvoted() {
-            return format!(
+            return Some(format!(
                 "node {} takes no part, because the cluster has forked, and the nodes {others:?} have gone on with another \
                  history of node {subject}: if one of the nodes runs on the wrong directory, put the right one back; \
                  otherwise keep this directory, which may have writes that they lack, and {}, or restore the cluster",
                 self.node.0, self.if_lost
-            );
+            ));
         }
-        format!(
+        Some(format!(
             "the cluster has forked, so the nodes {own:?} refuse the nodes {others:?}, which remember another history of \
              node {subject}: start all members, of which a majority goes on; the others keep their data, so replace them \
              as their logs advise, or restore the cluster"
-        )
+        ))
     }
 
     fn explain_readmission(&self) -> String {
