@@ -37,8 +37,8 @@ use seedfast_kv::slot_map::GroupSlots;
 use seedfast_node::assembly::{AfterRun, ProcessOwner};
 use seedfast_node::file_writer::FileWriter;
 use seedfast_node::host::{
-    self, BoundAddresses, ClientPort, NodeHost, NodeLayout, OpenTransport, ServerParts, ServerProgram,
-    StoredNode,
+    self, BoundAddresses, ClientPort, NodeHost, NodeLayout, OpenTransport, ProcessConventions, ServerParts,
+    ServerProgram, StoredNode,
 };
 use seedfast_node::lineage::IdentityGuard;
 use seedfast_node::listeners::resident_limits;
@@ -215,12 +215,14 @@ impl ReplicaProgram {
             nodes: self.given.clone(),
             client_ports,
             admin_port: None,
-            observations: options.observations.as_deref().map(file_sink).transpose()?,
-            numbers_incarnations: false,
-            is_completed: |bytes| {
-                Response::decode(bytes).is_ok_and(|response| response.status == Status::Done)
+            process: ProcessConventions {
+                observations: options.observations.as_deref().map(file_sink).transpose()?,
+                numbers_incarnations: false,
+                is_completed: |bytes| {
+                    Response::decode(bytes).is_ok_and(|response| response.status == Status::Done)
+                },
+                refuse_input: Some(refuse_input),
             },
-            refuse_input: Some(refuse_input),
         })
     }
 

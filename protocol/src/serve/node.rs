@@ -19,8 +19,8 @@ use seedfast_node::assembly::{AfterRun, ProcessOwner};
 use seedfast_node::exit_error::ExitError;
 use seedfast_node::file_writer::FileWriter;
 use seedfast_node::host::{
-    self, BoundAddresses, ClientPort, NodeHost, NodeLayout, OpenTransport, ServerParts, ServerProgram,
-    StoredNode,
+    self, BoundAddresses, ClientPort, NodeHost, NodeLayout, OpenTransport, ProcessConventions, ServerParts,
+    ServerProgram, StoredNode,
 };
 use seedfast_node::log::LogFormat;
 use seedfast_node::record;
@@ -157,10 +157,12 @@ impl ServedNode {
             nodes: cluster.replicas,
             admin_port: (!has_port).then(|| port.address.clone()),
             client_ports: has_port.then_some(port).into_iter().collect(),
-            observations: tracing::enabled!(Level::DEBUG).then(log_sink),
-            numbers_incarnations: true,
-            is_completed: definition.is_completed,
-            refuse_input: None,
+            process: ProcessConventions {
+                observations: tracing::enabled!(Level::DEBUG).then(log_sink),
+                numbers_incarnations: true,
+                is_completed: definition.is_completed,
+                refuse_input: None,
+            },
         })
     }
 

@@ -58,7 +58,7 @@ impl NodeHost {
                 now: secure.now(),
                 is_last_turn: false,
                 clients: ports.clients.clone(),
-                is_completed: layout.is_completed,
+                is_completed: layout.process.is_completed,
                 awaits_request: false,
             };
             let driven = drive_wrapped(secure, process, start.clone(), ports, &mut tap);
@@ -74,7 +74,7 @@ impl NodeHost {
 
     /// Returns the incarnation of the process. The first call counts it durably, and later ones do not wait.
     pub(super) async fn count_incarnation(&self, layout: &NodeLayout) -> Result<Incarnation, ExitError> {
-        if !layout.numbers_incarnations {
+        if !layout.process.numbers_incarnations {
             return Ok(Incarnation(1));
         }
         if self.incarnation.get() == 0 {
@@ -97,7 +97,7 @@ impl NodeHost {
         start: &Start,
         ports: &mut Ports<SecureRuntime, impl Device>,
     ) -> DriveEnd {
-        match layout.refuse_input {
+        match layout.process.refuse_input {
             Some(refuse) => {
                 drive_wrapped(&self.secure, &mut RefusingProcess(refuse), start.clone(), ports, &mut ()).await
             }

@@ -18,8 +18,8 @@ mod start;
 pub use figures::{BurstFigures, DeviceFigures};
 pub use metrics::NodeMetric;
 pub use program::{
-    BoundAddresses, ClientPort, NodeLayout, NodeService, OpenTransport, ServerParts, ServerProgram,
-    StoredNode,
+    BoundAddresses, ClientPort, NodeLayout, NodeService, OpenTransport, ProcessConventions, ServerParts,
+    ServerProgram, StoredNode,
 };
 
 use crate::assembly::{self, AfterRun, ProcessOwner};

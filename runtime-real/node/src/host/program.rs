@@ -43,6 +43,12 @@ pub struct NodeLayout {
     pub client_ports: Vec<ClientPort>,
     /// The address for administrators of a node that serves no clients. The node also runs without that port.
     pub admin_port: Option<HostPort>,
+    /// How the host treats the process.
+    pub process: ProcessConventions,
+}
+
+/// What the host has to know about the inputs and outputs of a process.
+pub struct ProcessConventions {
     /// Receives the observations of the process.
     pub observations: Option<ObservationSink>,
     /// Whether the process receives the number of its [incarnation](crate::incarnation). Otherwise that is always 1.

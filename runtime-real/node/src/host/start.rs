@@ -36,7 +36,7 @@ pub(super) async fn open<P: ServerProgram>(
     // The lock precedes every long wait, so that the directory remains the one whose identity was checked.
     let mut devices = vec![directory::open_journal(&runtime, layout.media, data).await?];
     let mut assembly = ServerAssembly::new(runtime.clone(), &files, flags.clone(), owner).await?;
-    assembly.secure.observations = layout.observations.clone();
+    assembly.secure.observations = layout.process.observations.clone();
     check_persistence(layout, &files).await?;
     let StoredNode { journal, transport_id, founders, mut record, file } =
         program.load(&runtime, &files, &mut devices).await?;
@@ -72,7 +72,7 @@ pub(super) async fn open<P: ServerProgram>(
         diagnostics,
         means: devices[0].means(),
         figures: RefCell::default(),
-        incarnation: Cell::new(if layout.numbers_incarnations { 0 } else { starts }),
+        incarnation: Cell::new(if layout.process.numbers_incarnations { 0 } else { starts }),
         started: runtime.now().monotonic,
     };
     Ok((Rc::new(host), OpenPorts { assembly, listeners, endpoint, devices, peers }))
