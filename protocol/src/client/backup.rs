@@ -261,7 +261,7 @@ fn check_histories(members: &[CopiedMember]) -> Result<(), BackupFailure> {
             .record
             .seen
             .get(&member.node)
-            .is_some_and(|mark| !member.record.history.contains(mark, u64::MAX))
+            .is_some_and(|seen| !member.record.history.contains(&seen.mark, u64::MAX))
         {
             return Err(BackupFailure::Void(format!(
                 "node {} lacks a history that node {} has seen: connect the two, and follow what `status` then reports",

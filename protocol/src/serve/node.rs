@@ -160,7 +160,7 @@ impl ServedNode {
             process: ProcessConventions {
                 observations: tracing::enabled!(Level::DEBUG).then(log_sink),
                 numbers_incarnations: true,
-                is_completed: definition.is_completed,
+                is_completed: self.definition.is_completed,
                 refuse_input: None,
             },
         })

@@ -28,6 +28,9 @@ pub(crate) fn with_refused_witness() -> Site {
     site.put(2, 6);
     site.start(&[2]);
     site.await_reason(OUTVOTED);
+    for (node, line) in [(0, "fork: 2"), (1, "fork: 2"), (2, "fork: 0"), (2, "fork: 1")] {
+        site.await_stored(node, line);
+    }
     site
 }
 

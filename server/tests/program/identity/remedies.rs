@@ -21,6 +21,11 @@ fn put_back(cluster: &Cluster, index: usize, name: &str) {
     copy(&cluster.directory.path(&format!("{name}-{index}")), &cluster.nodes[index].data);
 }
 
+fn wait_for_history(cluster: &Cluster, index: usize, part: &str) {
+    let history = format!("{}/history", cluster.nodes[index].data);
+    wait_until(part, || fs::read_to_string(&history).is_ok_and(|text| text.contains(part)));
+}
+
 fn serve_without(cluster: &mut Cluster, index: usize, absent: &str) {
     cluster.more = vec!["--absent".into(), absent.into()];
     cluster.serve(index);
@@ -62,6 +67,9 @@ fn with_refused_witness() -> Cluster {
     set(&cluster, "color", "red");
     cluster.serve(2);
     cluster.wait_for_readyz(2, "503", OUTVOTED);
+    for (index, line) in [(0, "fork: 3"), (1, "fork: 3"), (2, "fork: 1"), (2, "fork: 2")] {
+        wait_for_history(&cluster, index, line);
+    }
     cluster
 }
 
@@ -230,8 +238,7 @@ fn founders_that_have_not_formed_are_all_formatted_again_or_replace_the_one_that
     for formats_all in [true, false] {
         let mut cluster = Cluster::formatted(3);
         [0, 2].into_iter().for_each(|index| cluster.serve(index));
-        let history = format!("{}/history", cluster.nodes[0].data);
-        wait_until("the meeting", || fs::read_to_string(&history).is_ok_and(|text| text.contains(" 3=")));
+        wait_for_history(&cluster, 0, " 3=");
         cluster.kill(2);
         cluster.erase(2);
         cluster.format(2, "16MiB", &[]);

@@ -1,7 +1,7 @@
 //! Which cluster a new client, `status` and `format --join` choose from a list that spans two.
 
-use super::{ALL, Site, assert_refused};
 use crate::nodes::free_address;
+use crate::site::{ALL, Site, assert_refused};
 use crate::{PATIENCE, connect, repeat_until};
 use raft::Raft;
 use raft::StoreRequest::{Get, Put};

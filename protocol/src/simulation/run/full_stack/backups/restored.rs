@@ -147,8 +147,11 @@ impl<'a> SimulatedBackup<'a> {
         assert!(is_one_instant, "the backup has no instant at which all members were paused");
         for (witness, (copied, _)) in &self.members {
             for (node, (member, _)) in &self.members {
-                let is_behind =
-                    copied.record.seen.get(node).is_some_and(|mark| !member.record.history.contains(mark, 0));
+                let is_behind = copied
+                    .record
+                    .seen
+                    .get(node)
+                    .is_some_and(|seen| !member.record.history.contains(&seen.mark, 0));
                 assert!(
                     !is_behind,
                     "the backup of {witness} has seen more of {node} than the backup of that has"
