@@ -2,7 +2,7 @@
 //!
 //! `cargo run --release -p example-raft --no-default-features --example backups -- DIR [MEGABYTES]`
 //!
-//! `DIR` must not exist, and needs 25 times the size of the state, which is 100 MB by default. Every other backup is taken
+//! `DIR` must not exist, and needs 35 times the size of the state, which is 100 MB by default. Every other backup is taken
 //! during a checkpoint, which is also measured alone.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "these processes run in real time")]
 
