@@ -182,8 +182,8 @@ async fn connect<T: ClientRuntime>(
         Err(ConnectFailure::Rejected(why)) => return Err(BackupFailure::Rejected(about(member, &why))),
         Err(ConnectFailure::Unreachable(why)) if cluster.internal.contains(member.node) => {
             return Err(void(&format!(
-                "{why}: it serves no clients, so start it with Seedfast 0.3.0 or later, and with the flags for passwords and \
-                 TLS that the other nodes have"
+                "{why}: it serves no clients, so start it with Seedfast 0.3.0 or later; if its log says that its port stays \
+                 closed, give all nodes --password-file and --admin-password-file, and the same flags for TLS"
             )));
         }
         Err(ConnectFailure::Unreachable(why)) => {

@@ -150,8 +150,14 @@ fn it_needs_an_administrators_password_and_a_witness_opens_no_weaker_port() {
     let [_first, _second, witness] = start(&site, "", "", [secured, secured, "--peer-secret-file secret"]);
     witness.prints("`backup` cannot copy this node");
     assert!(TcpStream::connect(("127.0.0.1", site.port + 1002)).is_err());
-    fails(&site, &format!("{BACKUP} --password-file admin"), 3, "with the flags for passwords and TLS");
+    fails(
+        &site,
+        &format!("{BACKUP} --password-file admin"),
+        3,
+        "give all nodes --password-file and --admin-password-file",
+    );
     drop(witness);
+    site.serve(2, "--peer-secret-file secret --insecure").prints("`backup` cannot copy this node");
     let _witness = site.serve(2, secured);
     fails(&site, BACKUP, 2, "it needs a password");
     fails(&site, &format!("{BACKUP} --password-file user"), 5, "it needs an administrator's password");
@@ -254,7 +260,9 @@ fn an_unusable_target_gets_one_sentence() {
     let _nodes = start(&site, "", "", [""; 3]);
     fs::write(site.path("file"), "").unwrap();
     fs::create_dir_all(site.path("mine.unfinished/notes")).unwrap();
+    fs::create_dir_all(site.path("kept.unfinished/node-0/notes")).unwrap();
     for (to, part) in [
+        ("kept", "files that no backup has written"),
         ("file", "replaces nothing"),
         ("file/copy", "cannot be used"),
         ("copy.unfinished", "cannot be the name of a backup"),
@@ -262,7 +270,9 @@ fn an_unusable_target_gets_one_sentence() {
     ] {
         fails(&site, &BACKUP.replace("copy", to), 2, part);
     }
-    assert!(site.path("mine.unfinished/notes").exists());
+    assert!(
+        site.path("mine.unfinished/notes").exists() && site.path("kept.unfinished/node-0/notes").exists()
+    );
     // A limit on the size of files stands for a full disk.
     let backup = site.command(BACKUP);
     let mut limited = std::process::Command::new("sh");

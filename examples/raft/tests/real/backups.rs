@@ -107,7 +107,12 @@ fn a_backup_has_the_present_members_and_one_of_its_directories_founds_a_cluster(
     run_to_success(&mut nodes.command(&backup)).unwrap();
     assert!(!directory.path().join("backup/node-0").exists());
 
-    let sources = [("--from ../backup", &[1, 3][..]), ("--accept-loss --from-one ../backup", &[0, 1, 2])];
+    let whole = format!("restore --from-one backup --id 0 --cluster {} --found x --separate", nodes.cluster);
+    let refusal = run_to_success(&mut nodes.command(&whole)).unwrap_err().to_string();
+    assert!(refusal.contains("such as backup/node-1"), "{refusal}");
+
+    let sources =
+        [("--from ../backup", &[1, 3][..]), ("--accept-loss --from-one ../backup/node-1", &[0, 1, 2])];
     for (from, ids) in sources {
         let restored = rehearse(&directory.path().join(format!("drill-{}", ids.len())), from, ids);
         let mut client = connect(&restored);

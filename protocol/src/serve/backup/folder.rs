@@ -86,7 +86,11 @@ fn open_draft(draft: &Path) -> io::Result<File> {
         TryLockError::Error(why) => why,
     })?;
     let entries = fs::read_dir(draft)?.collect::<io::Result<Vec<_>>>()?;
-    if entries.iter().any(|entry| id_of(entry).is_none()) {
+    let is_written = |data: PathBuf| {
+        let is_marked = [identity::UNFINISHED, identity::FILE].iter().any(|name| data.join(name).exists());
+        is_marked || fs::read_dir(data).is_ok_and(|mut files| files.next().is_none())
+    };
+    if !entries.iter().all(|entry| id_of(entry).is_some() && is_written(entry.path())) {
         return Err(io::Error::other("it has files that no backup has written"));
     }
     entries.iter().try_for_each(|entry| fs::remove_dir_all(entry.path()))?;
@@ -211,8 +215,8 @@ impl Drop for BackupFolder {
 pub(in crate::serve) enum WantedDirectory {
     /// That of the node of `--id`.
     Own(Option<NodeId>),
-    /// The same one on every machine.
-    First,
+    /// None. Only the protocol knows which member has every write, so the operator has to choose.
+    Named,
 }
 
 /// Returns the data directory that a flag of `restore` names: `path` itself, or one in it.
@@ -233,7 +237,13 @@ pub(in crate::serve) fn find_directory(path: &Path, wanted: &WantedDirectory) ->
     }
     let data = match (nodes.iter().next().filter(|_| lacks_identity(path)), wanted) {
         (None, _) => path.to_owned(),
-        (Some(first), WantedDirectory::First) => node_directory(path, first),
+        (Some(first), WantedDirectory::Named) => {
+            return Err(ExitError::usage(format!(
+                "{at} has the directories of a whole cluster: restore it with --from, which keeps every write, or name one \
+                 directory, such as {}",
+                node_directory(path, first).display()
+            )));
+        }
         (Some(_), WantedDirectory::Own(Some(node))) if nodes.contains(*node) => node_directory(path, *node),
         (Some(_), WantedDirectory::Own(_)) => {
             let ids: Vec<_> = nodes.iter().map(|NodeId(node)| node.to_string()).collect();

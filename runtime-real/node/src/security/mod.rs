@@ -134,8 +134,7 @@ impl SecurityOptions {
     /// Whether a port for administrators alone has a password, or else admits only those that could already act as a peer.
     pub(crate) fn permits_admin_port(&self) -> bool {
         let has_open_peers = self.peer_ca.is_none() && self.peer_secret_file.is_none();
-        self.admin_password_file.is_some()
-            || (self.password_file.is_none() && (has_open_peers || self.insecure))
+        self.admin_password_file.is_some() || (self.password_file.is_none() && has_open_peers)
     }
 
     /// Begins with `secrets`, which are those of `loaded`, and reads the files again whenever they change.
