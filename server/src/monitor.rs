@@ -104,7 +104,8 @@ impl Monitor {
 
     /// Whether this replica waits for the other founders.
     fn is_forming(&self) -> bool {
-        !self.host.guard.is_admitted() && !self.host.guard.is_excluded()
+        let guard = &self.host.guard;
+        !guard.is_admitted() && !guard.is_excluded() && guard.record().readmission.is_none()
     }
 
     /// Returns the members of any group, or the founders until the cluster has formed.

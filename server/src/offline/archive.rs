@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | 0 | 8 | checksum of bytes 8 to 128, seeded with the eight bytes `SFBACKUP` as a number |
 //! | 8 | 8 | `SFBACKUP` |
-//! | 16 | 4 | format version: 2 if it has a lineage, and otherwise 1 |
+//! | 16 | 4 | format version: 3 if it has a lineage, and otherwise 1 |
 //! | 20 | 4 | how many parts |
 //! | 24 | 8 | length of the file |
 //! | 32 | 8 | content: checksum of the concatenated checksums of the parts |
@@ -16,7 +16,7 @@
 //! | 48 | 8 | length of the journal |
 //! | 56 | 4 | length of the text |
 //! | 64 | 8 | checksum of the text, seeded as the header's |
-//! | 128 | | the text: that of the file `identity`, and in version 2 the line `lineage:`, the lines of the lineage, and `outdated: true` if the replica was excluded or outvoted |
+//! | 128 | | the text: that of the file `identity`, and from version 2 on the line `lineage:`, the lines of the lineage, from version 3 on the lines `seen` of all histories, and `outdated: true` if the replica was excluded or outvoted |
 //! | | | the parts |
 //!
 //! A part is a range of the journal, at most 1 MiB: checksum of the rest of the part, seeded with the part's index from
@@ -28,7 +28,7 @@ use crate::directory::private_file;
 use crate::identity::{self, DirectoryIdentity, UnusableIdentity};
 use seedfast_core::checksum::xxh3_64_with_seed;
 use seedfast_core::storage::{Failure, Range};
-use seedfast_node::lineage::{ClusterLineage, IdentityRecord};
+use seedfast_node::lineage::{ClusterLineage, IdentityRecord, KnownHistories};
 use std::fs::File;
 use std::hash::Hasher as _;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -37,14 +37,14 @@ use std::path::{Path, PathBuf};
 use twox_hash::XxHash3_64;
 
 const MAGIC: &[u8; 8] = b"SFBACKUP";
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 const HEADER: usize = 128;
 /// The size of a part's header: checksum, offset and length.
 const PART: usize = 24;
 /// The maximum number of bytes in a part, which bounds the range in which damage is located.
 const LARGEST: u64 = 1 << 20;
-/// The maximum length of the `identity` text, which normally has a few hundred bytes.
-const TEXT: u64 = 64 << 10;
+/// The maximum length of the text, which normally has a few kilobytes.
+const TEXT: u64 = 128 << 10;
 /// The line between the identity and the lineage.
 const SEPARATOR: &str = "lineage:\n";
 /// The last line of the text if the replica was excluded.
@@ -96,6 +96,8 @@ pub(crate) struct Archive {
     pub(crate) identity: DirectoryIdentity,
     /// The founding and the generation of the cluster, unless an earlier release has made the backup.
     pub(crate) lineage: Option<ClusterLineage>,
+    /// What the replica knew of its own starts and those of its peers; nothing before version 3.
+    pub(crate) histories: KnownHistories,
     /// Whether its directory was superseded or had gone back in time, so that the state is older than the backup.
     pub(crate) is_outdated: bool,
     /// The range of each part on the device, and its offset in the file.
@@ -161,7 +163,7 @@ impl Archive {
             return Err(damaged(HEADER as u64));
         }
         // The text is as it was written, so it is not damaged.
-        let (own, lineage) = split_text(&text, version)
+        let (own, lineage, histories) = split_text(&text, version)
             .ok_or_else(|| Unusable::Directory(path.to_owned(), UnusableIdentity::Unknown))?;
         let identity = identity::parse(own).map_err(|why| match why {
             UnusableIdentity::Newer(..) => Unusable::Directory(path.to_owned(), why),
@@ -197,19 +199,20 @@ impl Archive {
             taken: long(&header, 40),
             identity,
             lineage,
+            histories,
             is_outdated: text.ends_with(OUTDATED.as_bytes()),
             parts,
         })
     }
 }
 
-/// Returns the text of the identity, and the lineage after it.
-fn split_text(text: &[u8], version: u32) -> Option<(&[u8], Option<ClusterLineage>)> {
+/// Returns the text of the identity, and the lineage and the histories after it.
+fn split_text(text: &[u8], version: u32) -> Option<(&[u8], Option<ClusterLineage>, KnownHistories)> {
     if version == 1 {
-        return Some((text, None));
+        return Some((text, None, KnownHistories::default()));
     }
-    let (identity, lineage) = str::from_utf8(text).ok()?.split_once(SEPARATOR)?;
-    Some((identity.as_bytes(), Some(ClusterLineage::parse(lineage)?)))
+    let (identity, rest) = str::from_utf8(text).ok()?.split_once(SEPARATOR)?;
+    Some((identity.as_bytes(), Some(ClusterLineage::parse(rest)?), KnownHistories::parse(rest)?))
 }
 
 impl JournalSource for Archive {
@@ -266,7 +269,7 @@ fn fill(
     let mut out = BufWriter::new(file);
     let mut text = identity.encode();
     if let Some(record) = record {
-        text += &format!("{SEPARATOR}{}", record.lineage);
+        text += &format!("{SEPARATOR}{}{}", record.lineage, KnownHistories::of(identity.node, record));
         text += if record.is_outdated() { OUTDATED } else { "" };
     }
     let version = if record.is_some() { VERSION } else { 1 };

@@ -60,10 +60,7 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
             source.cluster.0, other.identity.cluster.0
         )));
     }
-    // An outdated replica may have votes of another history, which must not overrule those of the replicas that went on.
-    if archives.iter().filter(|archive| !archive.is_outdated).count() > archives.len() / 2 {
-        archives.retain(|archive| !archive.is_outdated);
-    }
+    let mut summaries = keep_one_history(&mut archives)?;
     if source.version <= LAST_AMBIGUOUS_VERSION {
         options.backups.iter().try_for_each(|path| check_meaning(path, &machine.for_cluster(&source)))?;
     }
@@ -83,7 +80,6 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
     }
     let identity = identity(options, &source, &archives, &rewinds, intent.as_ref())?;
     let record = generation::first_record(options, &archives, &identity, intent)?;
-    let mut summaries = Vec::new();
     format::make_with(&identity, &options.data, |directory| {
         create_record(directory, &record)?;
         let journal = journal(directory);
@@ -140,6 +136,37 @@ pub(crate) fn run(options: &cli::Restore, machine: &ServedMachine) -> Result<(),
     })?;
     print_summary(options, &identity, &summaries);
     Ok(())
+}
+
+/// Leaves out the backups of outdated replicas, whose votes must not overrule those of the replicas that have gone on.
+/// Returns a line about each.
+///
+/// # Errors
+/// Two of the others are of different histories, and have never met.
+fn keep_one_history(archives: &mut Vec<Archive>) -> Result<Vec<String>, ExitError> {
+    let current: Vec<_> = archives.iter().filter(|archive| !archive.is_outdated).collect();
+    for (index, one) in current.iter().enumerate() {
+        for other in &current[index + 1..] {
+            if let Some(subject) = one.histories.fork_with(&other.histories) {
+                return Err(ExitError::wrong(format!(
+                    "the cluster has forked, and the backups of replicas {} and {} have different histories of replica {}: \
+                     give only the backups of the side whose writes you want",
+                    one.identity.node.0, other.identity.node.0, subject.0
+                )));
+            }
+        }
+    }
+    // Without them, the few others might lack more than the operator has to give up.
+    if current.len() <= archives.len() / 2 {
+        return Ok(Vec::new());
+    }
+    let describe = |archive: Archive| {
+        let node = archive.identity.node.0;
+        format!(
+            "the backup of replica {node} is left out, because it was superseded, has gone back in time or has forked"
+        )
+    };
+    Ok(archives.extract_if(.., |archive| archive.is_outdated).map(describe).collect())
 }
 
 /// Reads the history of the group with this index, as far as `--until` allows.

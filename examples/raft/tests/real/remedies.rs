@@ -56,7 +56,7 @@ fn a_forked_cluster_is_restored_from_the_side_that_it_has_left() {
     let mut site = with_refused_witness();
     site.nodes.kill(&ALL);
     site.shell("mv raft-data forked");
-    site.expect("restore --from forked/node-2 --found x --supersede", 2, "add --accept-loss");
+    site.expect("restore --from forked/node-2 --found x --supersede", 2, "restore all nodes with --from-one");
     for node in ALL {
         let restore = format!(
             "restore --from-one forked/node-2 --found rescued --supersede --accept-loss --id {node} --cluster {}",
@@ -67,6 +67,22 @@ fn a_forked_cluster_is_restored_from_the_side_that_it_has_left() {
     site.start(&ALL);
     site.assert_value(1, Some(5));
     site.assert_writes_survive(ALL);
+}
+
+#[test]
+fn a_forked_cluster_is_restored_from_the_side_that_has_gone_on() {
+    let mut site = with_refused_witness();
+    site.nodes.kill(&ALL);
+    site.shell("mv raft-data forked");
+    let restore = "restore --found rescued --supersede --from forked/node-";
+    site.expect(&format!("{restore}2 --accept-loss"), 2, "restore only those, with --absent 2");
+    [0, 1]
+        .into_iter()
+        .for_each(|node| site.expect(&format!("{restore}{node} --absent 2"), 0, "generation `rescued`"));
+    site.start(&[0, 1]);
+    site.assert_value(2, Some(6));
+    site.replace(2);
+    site.assert_writes_survive([0, 1, 3]);
 }
 
 #[test]

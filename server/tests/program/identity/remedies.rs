@@ -108,6 +108,25 @@ fn a_forked_cluster_is_restored_from_either_side_and_never_from_both() {
     }
 }
 
+#[test]
+fn a_restore_refuses_the_backup_of_a_witness_that_has_never_returned() {
+    let mut cluster = after_lost_start();
+    for index in 0..2 {
+        put_back(&cluster, index, "old");
+        cluster.serve(index);
+    }
+    set(&cluster, "color", "red");
+    (0..2).for_each(|index| assert_eq!(cluster.terminate(index), Some(0)));
+    let backups = [0, 1, 2].map(|index| save(&cluster, index));
+    let mut restored = Cluster::unformatted(3);
+    let flags = "--found again --supersede";
+    restore(&restored, 0, &backups, flags).ended(1).with("replicas 1 and 3 have different histories");
+    (0..3).for_each(|index| _ = restore(&restored, index, &backups[..2], flags).ended(0));
+    restored.serve_all();
+    assert_eq!(restored.anywhere(&["GET", "color"]), "red");
+    assert_writes_survive(&mut restored, [0, 1, 2]);
+}
+
 /// Returns a stopped cluster whose first two replicas have been excluded, after they had a leader but no client.
 fn with_excluded_majority() -> Cluster {
     let mut cluster = after_lost_start();

@@ -285,6 +285,18 @@ fn backups_without_a_lineage_supersede_their_cluster() {
     (0..2).for_each(|index| wait_for_exclusion(&old, index, "restored as `again`"));
 }
 
+/// The stored backups are of two replicas with different histories of the first one.
+#[test]
+fn backups_of_version_3_keep_their_keys_and_their_histories() {
+    let directory = Temporary::new();
+    let fixture = Fixture::at(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/directories")).part("backup-3");
+    assert_eq!(fixture.read("served")[16..20], 3_u32.to_le_bytes());
+    let backups = ["served", "witness"].map(|name| directory.file(name, &fixture.read(name)));
+    let (new, flags) = (Cluster::unformatted(1), "--found again --supersede --accept-loss");
+    restore(&new, 0, &backups, flags).ended(1).with("the cluster has forked");
+    assert_eq!(restored(new, &backups[..1], flags).ask(&["GET", "color"]), "red");
+}
+
 /// The stored backup is of a cluster that was restored as `stored`.
 #[test]
 fn a_backup_of_version_2_keeps_its_keys_and_its_generation() {
