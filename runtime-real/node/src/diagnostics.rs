@@ -207,7 +207,7 @@ impl NodeDiagnostics {
         for UnreachablePeer { node, cause, .. } in self.unreachable_peers() {
             let help = "Present while connections to that member fail, with the cause.";
             gauges.push(
-                NodeMetric::new("peer_unreachable", help, true).label("peer", node.0).label("cause", cause),
+                NodeMetric::new("peer_unreachable", help, true).label("cause", cause).label("peer", node.0),
             );
         }
         for dates in self.secure.credentials.certificates() {

@@ -13,7 +13,7 @@ pub struct NodeMetric {
     pub name: String,
     /// The description.
     pub help: &'static str,
-    /// The names and the values of its labels.
+    /// The names and the values of its labels, in the order of the names, as in the keys of a protocol's status.
     pub labels: Vec<(&'static str, String)>,
     /// The current value.
     pub value: f64,

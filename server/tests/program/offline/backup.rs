@@ -158,7 +158,7 @@ fn a_refused_restore_leaves_no_directory_behind() {
         damaged("flipped", &bytes, "is damaged at byte");
     }
     let mut bytes = whole.clone();
-    bytes[16] = 3;
+    bytes[16] = 4;
     damaged("newer", &bytes, "use a newer program");
 }
 
@@ -277,7 +277,7 @@ fn missing_and_newer_backups_are_usage_errors_and_incomplete_ones_are_reported()
     for words in ["inspect {}", "verify {}"] {
         command(words, &[&place.path("nowhere")]).ended(2).with("nowhere");
         let mut bytes = whole.clone();
-        bytes[16] = 3;
+        bytes[16] = 4;
         let newer = place.file("newer", &bytes);
         command(words, &[&newer]).ended(2).with("use a newer program");
         bytes = whole.clone();

@@ -84,7 +84,7 @@ fn a_peer_needs_a_certificate_of_the_authority_and_can_get_one_without_a_restart
     let value = "x".repeat(200_000);
     assert_eq!(cluster.ask(&["SET", "large", &value]), "OK");
     cluster.wait_for_log(0, "invalid peer certificate");
-    wait_for_route(&cluster, 0, "/metrics", "seedfast_peer_unreachable{peer=\"3\",cause=\"tls\"} 1");
+    wait_for_route(&cluster, 0, "/metrics", "seedfast_peer_unreachable{cause=\"tls\",peer=\"3\"} 1");
     let (_, metrics) = get(cluster.nodes[0].metrics, "/metrics").unwrap();
     for group in ["seedfast-nodes", "seedfast-kv"] {
         assert_eq!(missing_metrics(group, &metrics), [""; 0]);
