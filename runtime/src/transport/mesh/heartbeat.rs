@@ -1,6 +1,7 @@
 //! Heartbeats, which show that a peer's thread runs, and with which nodes that peer has contact. The kernel keeps the
 //! streams of a process open while it hangs or while a link drops everything, and a protocol may have nothing to send.
-//! Heartbeats only inform operators, and affect no connection.
+//! Heartbeats affect no connection. Like any frame, they state the position of the sender's journal, so that two followers
+//! which exchange nothing else still notice if one of them goes back in time.
 //!
 //! ```text
 //! 0 format u8 | 1 the sender's contacts u64, little-endian, with bit N for node N
@@ -54,11 +55,11 @@ pub(super) fn decode(frame: &[u8]) -> Option<PeerSet> {
 }
 
 /// Queues a heartbeat, if the peer's stream is open and takes one.
-pub(super) fn send<R: Runtime>(shared: &SharedMesh<R>, peer: &mut Peer<R>) {
+pub(super) fn send<R: Runtime>(shared: &SharedMesh<R>, position: u64, peer: &mut Peer<R>) {
     let Some(contacts) = peer.contact.reports.own else { return };
     if peer.contact.is_reached && peer.contact.has_heartbeats {
         let frame = encode(contacts);
-        let header = shared.seal.header(HEARTBEAT.0, HEARTBEAT.1, &frame);
+        let header = shared.seal.header_at(position, HEARTBEAT.0, HEARTBEAT.1, &frame);
         peer.contact.reports.is_sent = peer.outgoing.offer(&header, &frame);
         if let Some(sender) = peer.sender.take() {
             sender.wake();
@@ -72,13 +73,14 @@ pub fn send_heartbeats<R: Runtime>(mesh: &MeshView<R>, limit: Duration, is_due: 
     let contacts = mesh.connected_peers().and(mesh.reached_peers()).and_not(silent_peers(mesh, limit));
     let mut state = mesh.0.state.borrow_mut();
     let is_quiet = state.reformatted.is_some() || state.is_muted();
+    let position = state.position;
     for peer in state.peers.iter_mut().flatten() {
         let reports = &mut peer.contact.reports;
         let present = (!is_quiet).then_some(contacts);
         reports.is_sent &= reports.own == present;
         reports.own = present;
         if !reports.is_sent || (is_due && peer.outgoing.held() == 0) {
-            send(&mesh.0, peer);
+            send(&mesh.0, position, peer);
         }
     }
 }

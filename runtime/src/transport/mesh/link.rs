@@ -173,12 +173,13 @@ async fn open<R: Runtime>(shared: &SharedMesh<R>, node: NodeId, address: &str) -
                 shared.seal.encode(ANNOUNCEMENT.0, ANNOUNCEMENT.1, text.as_bytes(), &mut bytes);
                 stream.write(&mut bytes);
             }
+            let position = state.position;
             let peer = state.peer_mut(node)?;
             (peer.frame_limit, peer.contact.is_reached) = (theirs.frame_limit, true);
             peer.contact.failure = None;
             peer.contact.has_heartbeats = heartbeat::is_supported(&theirs);
             // A peer that has just started would otherwise take this node's links for intact.
-            heartbeat::send(shared, peer);
+            heartbeat::send(shared, position, peer);
             Some(stream)
         }
         Err(why) => {
