@@ -175,9 +175,7 @@ pub async fn begin_start(
         position =
             position.zip(stored_position(device, part).await).and_then(|(sum, own)| sum.checked_add(own));
     }
-    if record.exclusion.is_none() {
-        record.history.begin_start(crate::directory::draw_serial(), device.geometry().capacity, position);
-    }
+    record.begin_start(crate::directory::draw_serial(), device.geometry().capacity, position);
     let begun = record.clone();
     let written = files.run(move || file.write(&begun).map(|()| file)).await;
     // A supervisor restarts a node after this exit code, and a full file system may have room by then.

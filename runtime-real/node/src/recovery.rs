@@ -164,6 +164,13 @@ pub fn readmit(options: &ReadmitArgs) -> Result<String, ExitError> {
                 "{at}: its node serves again, without the writes of the generation `{name}`, until it meets a node of that"
             )
         }
+        Exclusion::Reverted { .. } if options.accept_loss && record.has_diverged => {
+            record.accept_loss();
+            format!(
+                "{at}: its node goes on with the majority in which it has run since, without the writes that it has lost: \
+                 readmit the others of those, and replace each member that has seen the lost writes"
+            )
+        }
         Exclusion::Reverted { .. } if options.accept_loss => {
             record.accept_loss();
             format!(

@@ -57,6 +57,8 @@ pub struct DirectoryHistory {
     starts: Vec<RecordedStart>,
     /// The number of the latest start that was part of a majority while that completed a client's request, or else 0.
     served: u64,
+    /// The number of the latest start whose process has run while it was connected to a majority, or else 0.
+    quorate: u64,
 }
 
 impl HistoryMark {
@@ -139,6 +141,10 @@ impl DirectoryHistory {
         Some(HistoryTail { mark, earlier: earlier.to_vec(), served, is_abandoned: false })
     }
 
+    pub(super) fn served(&self) -> u64 {
+        self.served
+    }
+
     pub(super) fn has_served_in_latest(&self) -> bool {
         self.served >= self.latest
     }
@@ -149,6 +155,25 @@ impl DirectoryHistory {
 
     pub(super) fn serve_in(&mut self, start: u64) {
         self.served = self.served.max(start);
+    }
+
+    pub(super) fn is_latest_quorate(&self) -> bool {
+        self.quorate >= self.latest
+    }
+
+    pub(super) fn note_quorum(&mut self) {
+        self.quorate = self.latest;
+    }
+
+    /// Makes the latest start that has run in a majority count as one that has served.
+    pub(super) fn serve_in_quorate(&mut self) {
+        self.serve_in(self.quorate);
+    }
+
+    /// Whether this history has run in a majority since it forked from what a peer has seen.
+    pub(super) fn was_quorate_apart_from(&self, seen: &HistoryTail, position: u64) -> bool {
+        let served = Some(self.quorate);
+        self.whole(position).is_some_and(|own| HistoryTail { served, ..own }.has_served_apart_from(seen))
     }
 
     /// Takes the start that has served from what a peer has seen of this history. Returns whether that is a later one.
@@ -200,6 +225,7 @@ impl DirectoryHistory {
                 end: words.next().map(str::parse).transpose().ok()?,
             })
         };
+        let number = |name| optional(text, name, |number| number.parse().ok()).map(Option::unwrap_or_default);
         let mut words = line(text, "history")?.split(' ');
         let history = DirectoryHistory {
             directory: parse_hex(words.next()?)?,
@@ -207,7 +233,8 @@ impl DirectoryHistory {
             latest_met: words.next()?.parse().ok()?,
             device_bytes: words.next()?.parse().ok()?,
             starts: lines(text, "start").map(start).collect::<Option<_>>()?,
-            served: optional(text, "served", |number| number.parse().ok())?.unwrap_or_default(),
+            served: number("served")?,
+            quorate: number("quorate")?,
         };
         (history.latest_met <= history.latest).then_some(history)
     }
@@ -222,10 +249,12 @@ impl fmt::Display for HistoryMark {
 
 impl fmt::Display for DirectoryHistory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let DirectoryHistory { directory, latest, latest_met, device_bytes, starts, served } = self;
+        let DirectoryHistory { directory, latest, latest_met, device_bytes, starts, served, quorate } = self;
         writeln!(f, "history: {directory:016x} {latest} {latest_met} {device_bytes}")?;
-        if *served > 0 {
-            writeln!(f, "served: {served}")?;
+        for (name, number) in [("served", served), ("quorate", quorate)] {
+            if *number > 0 {
+                writeln!(f, "{name}: {number}")?;
+            }
         }
         for RecordedStart { number, id, end } in starts {
             write!(f, "start: {number} {id:016x}")?;

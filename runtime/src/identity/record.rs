@@ -50,6 +50,9 @@ pub struct IdentityRecord {
     pub absent: PeerSet,
     /// Why the node takes no part.
     pub exclusion: Option<Exclusion>,
+    /// Whether the directory has run in a majority between going back in time and its exclusion. It may then hold decisions,
+    /// such as a new leader's first entry, that contradict those of its witness.
+    pub has_diverged: bool,
     /// The node's own starts.
     pub history: DirectoryHistory,
     /// The latest that this node knows of the history of each peer.
@@ -65,6 +68,11 @@ pub struct IdentityRecord {
 impl Readmission {
     pub(super) fn is_waiting(self) -> bool {
         self.companions.is_none()
+    }
+
+    /// Returns the peers of its bare majority, unless that has completed a request, as the start `served` shows.
+    pub(super) fn only_peers(self, served: u64) -> Option<PeerSet> {
+        self.companions.filter(|_| served <= self.gap)
     }
 
     /// Whether what this peer has seen of the node no longer counts.
@@ -109,6 +117,13 @@ impl IdentityRecord {
         self.history.identify(serial);
     }
 
+    /// [Adds a start](DirectoryHistory::begin_start) to the history, unless the node is excluded and so runs no process.
+    pub fn begin_start(&mut self, id: u64, device_bytes: u64, position: Option<u64>) {
+        if self.exclusion.is_none() {
+            self.history.begin_start(id, device_bytes, position);
+        }
+    }
+
     /// Whether this directory may lack writes that its cluster has acknowledged, so that a restore must not rely on it.
     pub fn is_outdated(&self) -> bool {
         self.exclusion.is_some()
@@ -122,8 +137,13 @@ impl IdentityRecord {
         !forked.is_empty() && members.and_not(forked).len() < members.majority()
     }
 
-    /// Ends the exclusion of a directory that has gone back in time. Its next start chooses the peers that it goes on with.
+    /// Ends the exclusion of a directory that has gone back in time. Its next start chooses the peers that it goes on with,
+    /// unless it has diverged: that one can only go on with the majority in which it has run.
     pub fn accept_loss(&mut self) {
+        if core::mem::take(&mut self.has_diverged) {
+            self.exclusion = None;
+            return self.history.serve_in_quorate();
+        }
         let seen = match self.exclusion.take() {
             Some(Exclusion::Reverted { start, .. }) => start,
             Some(Exclusion::Superseded(_)) | None => 0,
@@ -163,6 +183,7 @@ impl IdentityRecord {
             lineage: ClusterLineage::parse(text)?,
             absent: lines(text, "absent").map(parse_node).collect::<Option<_>>()?,
             exclusion: optional(text, "excluded", Exclusion::parse)?,
+            has_diverged: optional(text, "diverged", |word| word.parse().ok())?.unwrap_or_default(),
             history: DirectoryHistory::parse(text)?,
             seen: parse_seen(text)?,
             members: parse_nodes(text, MEMBERS)?,
@@ -211,6 +232,7 @@ impl fmt::Display for IdentityRecord {
             lineage,
             absent,
             exclusion,
+            has_diverged,
             history,
             seen,
             members,
@@ -221,6 +243,9 @@ impl fmt::Display for IdentityRecord {
         write!(f, "stored: {stored_at}\n{lineage}")?;
         absent.iter().try_for_each(|NodeId(node)| writeln!(f, "absent: {node}"))?;
         exclusion.iter().try_for_each(|exclusion| writeln!(f, "excluded: {exclusion}"))?;
+        if *has_diverged {
+            writeln!(f, "diverged: true")?;
+        }
         readmission.iter().try_for_each(|readmission| writeln!(f, "readmitted: {readmission}"))?;
         write_nodes(f, MEMBERS, *members)?;
         forks.iter().try_for_each(|(NodeId(peer), NodeId(subject))| writeln!(f, "fork: {peer} {subject}"))?;

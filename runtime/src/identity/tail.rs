@@ -23,7 +23,8 @@ pub struct HistoryTail {
     pub(super) earlier: Vec<RecordedStart>,
     /// As in [`DirectoryHistory`](super::DirectoryHistory); `None` if the node's release does not state it.
     pub(super) served: Option<u64>,
-    /// Whether the node was excluded in this history for lacking what a peer has seen, or its observer has accepted a loss.
+    /// Whether the node was excluded in this history, for lacking what a peer has seen, before it had run in a majority. An
+    /// observer that accepts a loss also sets it.
     pub(super) is_abandoned: bool,
 }
 
@@ -81,6 +82,8 @@ impl HistoryTail {
         let Some(served) = self.served else { return false };
         match other.start(served) {
             Some(theirs) => self.start(served).is_some_and(|own| own.id != theirs.id || own.outlasts(theirs)),
+            // The other history has restarted too often to state it, and a start that still runs is not one of them.
+            None if served == self.mark.start => true,
             // Had the start been common to both, each later claim of the other history would have stated it.
             None => served > other.served.unwrap_or(other.mark.start).min(other.mark.start),
         }

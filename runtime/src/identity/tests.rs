@@ -164,6 +164,23 @@ fn a_loss_in_a_bare_majority_covers_only_the_marks_of_that_majority() {
     assert!(!readmission.covers(NodeId(1), &own), "a later loss is a new one");
 }
 
+#[test]
+fn a_copy_that_has_run_in_a_majority_never_rejoins_its_witness() {
+    let witnessed = continued(200, 50, "s");
+    let mut history = begun();
+    history.note_quorum();
+    history.begin_start(2, BYTES, Some(20));
+    assert!(!history.was_quorate_apart_from(&witnessed, 0));
+    history.note_quorum();
+    assert!(history.was_quorate_apart_from(&witnessed, 0));
+
+    let exclusion = Some(Exclusion::Reverted { witness: NodeId(2), start: 2 });
+    let mut record = IdentityRecord { history, exclusion, has_diverged: true, ..IdentityRecord::default() };
+    assert_eq!(IdentityRecord::parse(&record.to_string()).as_ref(), Some(&record));
+    record.accept_loss();
+    assert!(!record.is_outdated() && record.history.tail(0).unwrap().has_served_apart_from(&witnessed));
+}
+
 /// Returns the tail of a history that continues `begun`, which has served and ended at `end`. In `starts`, an `s` is a
 /// start that serves, a `-` is one that does not, and an `x` is one that is excluded.
 fn continued(first_id: u64, end: u64, starts: &str) -> HistoryTail {
@@ -210,6 +227,9 @@ fn a_request_counts_against_a_history_that_has_restarted_in_a_loop() {
     let looping = continued(200, 50, &"-".repeat(100));
     assert!(continued(100, 50, "s").has_served_apart_from(&looping));
     assert!(!continued(100, 50, "-").has_served_apart_from(&looping));
+    let serving = continued(200, 50, &"s".repeat(100));
+    assert!(continued(100, 50, "s").has_served_apart_from(&serving));
+    assert!(!continued(100, 50, "-").has_served_apart_from(&serving));
 }
 
 #[test]

@@ -75,6 +75,8 @@ fn with_lagging_node() -> Site {
     site.start(&[0, 2]);
     site.put(1, 5);
     site.await_seen(2, 0);
+    site.await_stored(0, "served: 2");
+    site.await_stored(2, "served=2");
     site.nodes.kill(&[0, 2]);
     site
 }
@@ -95,20 +97,21 @@ fn a_node_that_has_served_with_a_reverted_one_refuses_the_witness_while_that_is_
 }
 
 #[test]
-fn a_run_from_an_old_volume_stops_none_of_the_others() {
+fn a_node_that_has_elected_a_leader_with_an_old_volume_stays_apart_from_the_witness() {
     let mut site = with_lagging_node();
     site.swap(&[0], "backup", "latest");
-    // Node 1 accepts the copy, and is no witness against the latest directory once the copy has been excluded.
+    // Node 1 accepts the copy, and commits an entry in the place of one that node 2 has committed.
     site.start(&[0, 1]);
     site.await_status(|status| status.contains("2 of 3 members are ready"));
     site.await_seen(1, 0);
     site.start(&[2]);
     site.await_stored(0, "excluded: reverted");
-    site.put(2, 6);
+    site.nodes.prints(1, "refuse the nodes [2]");
     site.nodes.kill(&[0]);
     site.swap(&[0], "latest", "wrong");
     site.start(&[0]);
-    site.assert_writes_survive([2, 1, 0]);
+    site.await_reason("node 1 takes no part, because the cluster has forked");
+    site.assert_value(1, Some(5));
 }
 
 #[test]

@@ -6,10 +6,11 @@
 //!
 //! | the fork is in the history of | and | result |
 //! |---|---|---|
-//! | any node | that node was excluded in one history before it served there | the other history counts |
+//! | any node | that node was excluded in one history before it ran in a majority there | the other history counts |
 //! | one of the two | it was readmitted beside the witness | its present history counts |
 //! | both | | they refuse each other |
 //! | one of the two | its present history has served since | they refuse each other |
+//! | one of the two | it has seen a third node serve in a history that the witness lacks | they refuse each other |
 //! | one of the two | | that node is excluded |
 //! | a third node | either history has served since | they refuse each other |
 //! | a third node | | they accept each other, and the third is excluded once it meets its witness |
@@ -27,6 +28,7 @@ use crate::runtime::drive::Stop;
 use crate::runtime::race::race;
 use crate::time::Duration;
 use crate::transport::Limits;
+use alloc::collections::BTreeMap;
 use alloc::collections::btree_map::Entry;
 use alloc::rc::Rc;
 
@@ -66,11 +68,18 @@ impl<R: Runtime> IdentityGuard<R> {
         if !self.lineage().is_formed || !claim.lineage.is_formed {
             return None;
         }
+        let record = self.record();
+        // Others may have gone back in time with a node. What their lost histories have served does not count.
+        let served_on_side = |side: &BTreeMap<_, HistoryTail>, witness: &BTreeMap<_, _>| {
+            let forked = self.third_nodes(peer, claim, Divergence::Served);
+            forked.iter().find(|node| side[node].has_served_apart_from(&witness[node]))
+        };
         match (self.lacks(peer, claim), self.witnesses(peer, claim)) {
             (Some(_), Some(_)) => Some(self.node),
-            // A node that is about to be excluded is kept apart from no peer, whatever else the two remember.
-            (Some((own, seen)), None) => own.has_served_apart_from(seen).then_some(self.node),
-            (None, Some((theirs, seen))) => theirs.has_served_apart_from(&seen).then_some(peer),
+            (Some((own, seen)), None) if own.has_served_apart_from(seen) => Some(self.node),
+            (Some(_), None) => served_on_side(&record.seen, &claim.seen),
+            (None, Some((theirs, seen))) if theirs.has_served_apart_from(&seen) => Some(peer),
+            (None, Some(_)) => served_on_side(&claim.seen, &record.seen),
             (None, None) => self.third_nodes(peer, claim, Divergence::Served).iter().next(),
         }
     }
@@ -78,13 +87,39 @@ impl<R: Runtime> IdentityGuard<R> {
     /// Returns the other nodes whose histories, as this node and a peer have seen them, relate in this way.
     fn third_nodes(&self, peer: NodeId, claim: &IdentityClaim, divergence: Divergence) -> PeerSet {
         let record = self.record();
-        let third = claim.seen.iter().filter(|(node, _)| **node != self.node && **node != peer);
+        // The nodes of a bare majority meet in any order, and each replaces what it has seen of another only then.
+        let exempt = self.common_majority(peer, claim).with(self.node).with(peer);
+        let third = claim.seen.iter().filter(|(node, _)| !exempt.contains(**node));
         third
             .filter(|(node, theirs)| {
                 record.seen.get(node).is_some_and(|own| own.divergence(theirs) == divergence)
             })
             .map(|(node, _)| *node)
             .collect()
+    }
+
+    /// Excludes this node, which lacks what a peer has seen.
+    pub(super) fn yield_to_witness(&self, witness: NodeId, seen: &HistoryTail) {
+        if !self.is_excluded() {
+            let mut record = self.record.borrow_mut();
+            record.has_diverged = record.history.was_quorate_apart_from(seen, self.mesh.position());
+        }
+        self.exclude(Exclusion::Reverted { witness, start: seen.mark.start });
+    }
+
+    /// Returns the members to which this node is connected, with itself, if they are a majority.
+    fn connected_majority(&self) -> Option<PeerSet> {
+        let members = self.members();
+        let connected = members.and(self.mesh.view().connected_peers().with(self.node));
+        (connected.len() >= members.majority()).then_some(connected)
+    }
+
+    /// Stores that the process runs in a majority, if it does. That can decide something without any request.
+    pub(super) fn note_quorum(&self) {
+        if !self.record().history.is_latest_quorate() && self.connected_majority().is_some() {
+            self.record.borrow_mut().history.note_quorum();
+            self.schedule(PendingWrite::Immediate);
+        }
     }
 
     /// Stores the node whose history keeps a peer apart, or that there is none.
@@ -111,10 +146,10 @@ impl<R: Runtime> IdentityGuard<R> {
             self.readmitting.forget_meetings();
             self.schedule(PendingWrite::Immediate);
         }
-        if let (Some(Exclusion::Reverted { .. }), Some(theirs)) = (&claim.exclusion, &claim.tail)
+        if let Some(theirs) = claim.tail.as_ref().filter(|theirs| theirs.is_abandoned)
             && self.record().seen.contains_key(&peer)
         {
-            self.add_seen(peer, &HistoryTail { is_abandoned: true, ..theirs.clone() });
+            self.add_seen(peer, theirs);
         }
     }
 
@@ -166,12 +201,8 @@ impl<R: Runtime> IdentityGuard<R> {
         if unserved.is_empty() {
             return unserved;
         }
-        let members = self.members();
-        let serving = members.and(self.mesh.view().connected_peers().with(self.node));
         // A protocol may complete some requests on one node.
-        if serving.len() < members.majority() {
-            return PeerSet::EMPTY;
-        }
+        let serving = self.connected_majority().unwrap_or_default();
         // A history does not win by serving beside its own witness.
         unserved.and(serving).and_not(self.contested.get())
     }

@@ -23,6 +23,7 @@ use super::claim::IdentityClaim;
 use super::history::HistoryMark;
 use super::lineage::{ClusterLineage, LineageRelation};
 use super::record::{Exclusion, IdentityRecord};
+use super::tail::HistoryTail;
 use crate::id::{NodeId, PeerSet};
 use crate::runtime::Runtime;
 use crate::transport::mesh::claims::{PeerVerdict, PositionSink, ScreenedPeer};
@@ -38,7 +39,7 @@ use core::pin::{Pin, pin};
 use core::task::{Context, Poll, Waker};
 use forming::FormingProgress;
 use readmission::ReadmissionProgress;
-use sentences::explain_readmitted;
+use sentences::{explain_bare_majority, explain_readmitted};
 use storing::{PendingWrite, RecordWrites};
 
 /// Begins to store a record durably, and returns whether that has succeeded.
@@ -128,9 +129,11 @@ impl<R: Runtime> IdentityGuard<R> {
     /// Returns what this node states to peers and clients.
     pub fn claim(&self) -> IdentityClaim {
         let record = self.record();
+        let is_abandoned =
+            matches!(record.exclusion, Some(Exclusion::Reverted { .. })) && !record.has_diverged;
         IdentityClaim {
             lineage: self.stored_lineage.borrow().clone(),
-            tail: record.history.tail(self.mesh.position()),
+            tail: record.history.tail(self.mesh.position()).map(|tail| HistoryTail { is_abandoned, ..tail }),
             met: self.stated_meetings(),
             exclusion: record.exclusion.clone(),
             readmission: record.readmission,
@@ -195,7 +198,7 @@ impl<R: Runtime> IdentityGuard<R> {
                     peer.0, self.node.0
                 ));
             }
-            self.exclude(Exclusion::Reverted { witness: peer, start: seen.mark.start });
+            self.yield_to_witness(peer, seen);
         }
         if let Some(own) = &self.record().exclusion {
             return PeerVerdict::Refuse(self.explain(self.node, own, &self.stored_lineage.borrow()));
@@ -213,6 +216,7 @@ impl<R: Runtime> IdentityGuard<R> {
         }
         match claim.readmission {
             Some(theirs) if theirs.is_waiting() => PeerVerdict::Refuse(explain_readmitted(peer)),
+            _ if !self.may_run_with(peer) => PeerVerdict::Refuse(explain_bare_majority(self.node, peer)),
             Some(_) | None => PeerVerdict::Accept,
         }
     }
@@ -239,6 +243,13 @@ impl<R: Runtime> IdentityGuard<R> {
         }
         let claim = IdentityClaim::parse(peer.claim)?;
         let tail = claim.tail.as_ref()?;
+        // This node may have taken the side of another peer since it judged the claim.
+        if let Some(subject) = self.fork_with(node, &claim) {
+            self.writes.has_outdated_streams.set(true);
+            self.schedule(PendingWrite::Immediate);
+            self.set_fork(node, Some(subject));
+            return None;
+        }
         self.record.borrow_mut().history.note_peer();
         self.see_peer(node, tail, &claim);
         // A peer also confirms a claim before it objects to the journal of a founder, or reports a removal. For a
@@ -288,7 +299,10 @@ impl<R: Runtime> IdentityGuard<R> {
         let mut driven = pin!(driven);
         poll_fn(|cx| match self.poll_until(cx, Self::is_excluded) {
             Poll::Ready(()) => Poll::Ready(None),
-            Poll::Pending => driven.as_mut().poll(cx).map(Some),
+            Poll::Pending => {
+                self.note_quorum();
+                driven.as_mut().poll(cx).map(Some)
+            }
         })
         .await
     }

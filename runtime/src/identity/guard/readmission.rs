@@ -5,11 +5,13 @@
 //!
 //! | it meets | it |
 //! |---|---|
+//! | a readmitted node that has chosen it | runs with the majority of that one |
 //! | a majority of intact members | rejoins, and accepts all peers: each majority has a member that has lost nothing |
 //! | a majority only with itself, or with other readmitted nodes | runs with exactly one majority, and refuses any other witness |
 //! | such a majority, which is complete without it | waits until that has completed a request, and is then intact |
 //!
-//! In a bare majority each decision needs all of its nodes, so none of them is overruled.
+//! In a bare majority each decision needs all of its nodes, so none of them is overruled. The node therefore accepts no
+//! further peer until a request has completed.
 
 use super::{IdentityGuard, PendingWrite};
 use crate::id::{NodeId, PeerSet};
@@ -25,7 +27,8 @@ use core::cell::RefCell;
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// The time for which a peer counts as running. The two connect again several times within it.
 const MEETING_LIFETIME: Duration = Limits::DEFAULT.max_delay.times(4);
-/// The time for which a bare majority waits for the other members, which it may have to refuse permanently.
+/// The time for which a bare majority waits for the other members, which it may have to refuse permanently. An intact
+/// majority gets as long to elect a leader: one of its members may have been down, and lack what this node has lost.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// What a peer has lost, in the order in which a bare majority is filled.
@@ -39,9 +42,7 @@ enum PeerLoss {
 
 struct PeerMeeting {
     at: Instant,
-    loss: PeerLoss,
-    /// The members, according to that peer.
-    members: PeerSet,
+    claim: IdentityClaim,
 }
 
 /// The peers that a readmitted node has met while it waits.
@@ -63,6 +64,21 @@ pub(super) enum ReadmissionStep {
     AwaitRequest(PeerSet),
 }
 
+/// Returns the peers of a node's bare majority, unless that has completed a request.
+fn companions(claim: &IdentityClaim) -> Option<PeerSet> {
+    claim.readmission?.only_peers(claim.tail.as_ref()?.served?)
+}
+
+impl PeerLoss {
+    fn of(claim: &IdentityClaim) -> Self {
+        match claim.readmission {
+            Some(readmission) if readmission.is_waiting() => PeerLoss::Waiting,
+            Some(_) if companions(claim).is_some() => PeerLoss::Running,
+            Some(_) | None => PeerLoss::Intact,
+        }
+    }
+}
+
 impl ReadmissionProgress {
     /// Makes the node judge its peers again, after it has learnt something about itself.
     pub(super) fn forget_meetings(&self) {
@@ -75,37 +91,64 @@ impl<R: Runtime> IdentityGuard<R> {
         self.record().readmission.is_some_and(|readmission| readmission.is_waiting())
     }
 
+    /// Whether a peer is in the bare majority of this node, or the node is not limited to one.
+    pub(super) fn may_run_with(&self, peer: NodeId) -> bool {
+        self.own_companions().is_none_or(|peers| peers.contains(peer))
+    }
+
+    fn own_companions(&self) -> Option<PeerSet> {
+        let record = self.record();
+        record.readmission?.only_peers(record.history.served())
+    }
+
+    /// Returns the other nodes of a bare majority that this node and a peer belong to, until it has completed a request.
+    pub(super) fn common_majority(&self, peer: NodeId, claim: &IdentityClaim) -> PeerSet {
+        let own = self.own_companions().filter(|own| own.contains(peer));
+        let theirs = companions(claim).filter(|theirs| theirs.contains(self.node));
+        own.unwrap_or_default().or(theirs.unwrap_or_default())
+    }
+
     pub(super) fn note_running_peer(&self, peer: NodeId, claim: &IdentityClaim) {
         if !claim.lineage.is_formed {
             return;
         }
-        let served = claim.tail.as_ref().and_then(|tail| tail.served).unwrap_or_default();
-        let loss = match claim.readmission {
-            Some(readmission) if readmission.is_waiting() => PeerLoss::Waiting,
-            Some(readmission) if served <= readmission.gap => PeerLoss::Running,
-            Some(_) | None => PeerLoss::Intact,
-        };
-        let meeting = PeerMeeting { at: self.runtime.now().monotonic, loss, members: claim.members };
+        let meeting = PeerMeeting { at: self.runtime.now().monotonic, claim: claim.clone() };
         self.readmitting.0.borrow_mut().insert(peer, meeting);
     }
 
     pub(super) fn readmission_step(&self) -> ReadmissionStep {
         let (meetings, now) = (self.readmitting.0.borrow(), self.runtime.now().monotonic);
-        let running = || meetings.iter().filter(|(_, meeting)| now < meeting.at + MEETING_LIFETIME);
+        let recent = meetings.iter().filter(|(_, meeting)| now < meeting.at + MEETING_LIFETIME);
+        let own = self.claim();
+        let running: Vec<_> =
+            recent.map(|(node, meeting)| (*node, &meeting.claim)).chain([(self.node, &own)]).collect();
+        let mut majorities = running.iter().filter_map(|(node, claim)| Some(companions(claim)?.with(*node)));
+        if let Some(chosen) = majorities.find(|chosen| chosen.contains(self.node)) {
+            return ReadmissionStep::RunWith {
+                companions: chosen.without(self.node),
+                missing: PeerSet::EMPTY,
+            };
+        }
         // A directory that has gone back in time may lack a change of the members.
-        let informed =
-            running().filter(|(_, peer)| peer.loss == PeerLoss::Intact && !peer.members.is_empty());
-        let members = informed.map(|(_, peer)| peer.members).next().unwrap_or_else(|| self.members());
-        let mut nodes: Vec<_> = running().map(|(node, meeting)| (meeting.loss, *node)).collect();
-        nodes.push((PeerLoss::Waiting, self.node));
-        nodes.retain(|(_, node)| members.contains(*node));
+        let informed = running
+            .iter()
+            .find(|(_, claim)| PeerLoss::of(claim) == PeerLoss::Intact && !claim.members.is_empty());
+        let members = informed.map_or_else(|| self.members(), |(_, claim)| claim.members);
+        // The later copies go first. An earlier one can rejoin them, whereas a witness that is left out is refused.
+        let witnesses = |node: &NodeId, claim: &IdentityClaim| {
+            let seen = running.iter().filter_map(|(_, other)| other.seen.get(node));
+            seen.filter(|seen| claim.tail.as_ref().is_some_and(|tail| tail.has_forked_from(seen))).count()
+        };
+        let voters = running.iter().filter(|(node, _)| members.contains(*node));
+        let mut nodes: Vec<_> =
+            voters.map(|(node, claim)| (PeerLoss::of(claim), witnesses(node, claim), *node)).collect();
         nodes.sort_unstable();
-        let missing = members.and_not(nodes.iter().map(|(_, node)| *node).collect());
+        let missing = members.and_not(nodes.iter().map(|(.., node)| *node).collect());
         let Some(majority) = nodes.get(..members.majority()) else {
             return ReadmissionStep::AwaitMembers(missing);
         };
-        let chosen: PeerSet = majority.iter().map(|(_, node)| *node).collect();
-        if majority.iter().all(|(loss, _)| *loss == PeerLoss::Intact) {
+        let chosen: PeerSet = majority.iter().map(|(.., node)| *node).collect();
+        if majority.iter().all(|(loss, ..)| *loss == PeerLoss::Intact) {
             ReadmissionStep::Rejoin
         } else if chosen.contains(self.node) {
             ReadmissionStep::RunWith { companions: chosen.without(self.node), missing }
@@ -125,14 +168,14 @@ impl<R: Runtime> IdentityGuard<R> {
                 since = now;
                 self.announce_change();
             }
+            let has_waited = now >= since + PATIENCE;
             match step {
-                ReadmissionStep::Rejoin => break self.record.borrow_mut().rejoin(),
-                ReadmissionStep::RunWith { companions, missing }
-                    if missing.is_empty() || now >= since + PATIENCE =>
-                {
+                ReadmissionStep::Rejoin if has_waited => break self.record.borrow_mut().rejoin(),
+                ReadmissionStep::RunWith { companions, missing } if missing.is_empty() || has_waited => {
                     break self.record.borrow_mut().run_with(companions);
                 }
-                ReadmissionStep::RunWith { .. }
+                ReadmissionStep::Rejoin
+                | ReadmissionStep::RunWith { .. }
                 | ReadmissionStep::AwaitMembers(_)
                 | ReadmissionStep::AwaitRequest(_) => {}
             }

@@ -20,6 +20,12 @@ pub(super) fn explain_readmitted(NodeId(node): NodeId) -> String {
     )
 }
 
+pub(super) fn explain_bare_majority(NodeId(node): NodeId, NodeId(peer): NodeId) -> String {
+    format!(
+        "node {node} was readmitted without node {peer}, and accepts it once the cluster has completed a request: send one"
+    )
+}
+
 impl<R: Runtime> IdentityGuard<R> {
     /// Returns why the node does not serve.
     pub fn obstacle(&self) -> Option<String> {

@@ -154,7 +154,7 @@ fn until_a_request_the_witness_wins_and_the_latest_directories_are_put_back() {
 fn a_witness_stays_out_of_a_readmitted_majority_and_is_replaced() {
     let mut cluster = with_excluded_majority();
     for index in 0..2 {
-        readmit(&cluster, index, "--accept-loss").ended(0);
+        readmit(&cluster, index, "--accept-loss").ended(0).with("with the majority in which it has run");
         cluster.serve(index);
     }
     (0..2).for_each(|index| cluster.wait_for_readyz(index, "200", "ready"));
@@ -167,9 +167,17 @@ fn a_witness_stays_out_of_a_readmitted_majority_and_is_replaced() {
 
 #[test]
 fn readmitted_replicas_join_their_witness_one_at_a_time_and_lose_nothing() {
-    let mut cluster = with_excluded_majority();
-    (0..2).for_each(|index| _ = readmit(&cluster, index, "--accept-loss").ended(0));
-    [2, 0].into_iter().for_each(|index| cluster.serve(index));
+    let mut cluster = after_lost_start();
+    cluster.serve(2);
+    // They never run together, so they decide nothing.
+    for index in 0..2 {
+        put_back(&cluster, index, "old");
+        cluster.serve(index);
+        wait_for_exclusion(&cluster, index, "has gone back in time");
+        assert_eq!(cluster.terminate(index), Some(0));
+        readmit(&cluster, index, "--accept-loss").ended(0).with("takes part again");
+    }
+    cluster.serve(0);
     cluster.wait_for_readyz(0, "200", "ready");
     cluster.serve(1);
     cluster.wait_for_readyz(1, "503", "once the nodes [1, 3] have completed a request");
