@@ -16,6 +16,7 @@ mod remedies;
 mod restores;
 mod site;
 mod traces;
+mod volumes;
 
 use nodes::RealNodes;
 use raft::StoreRequest::{Cas, Get, Put};

@@ -10,7 +10,7 @@ use seedfast_runtime::cluster::Cluster;
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::transport::JournalId;
 
-fn address(node: NodeId) -> String {
+pub(super) fn address(node: NodeId) -> String {
     format!("{node}:{PEER_PORT}")
 }
 

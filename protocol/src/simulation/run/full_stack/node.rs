@@ -1,6 +1,7 @@
 //! A node with its loop, its transport and its front end, as one process of the world.
 
 use super::backups::{self, SimulatedStorage, WriteLog};
+use super::intruders::GuardInputs;
 use super::{CLIENT_PORT, STRANGER_PORT, addresses, chunks, introductions};
 use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::simulation::run::watched::WatchedProcess;
@@ -12,7 +13,6 @@ use seedfast_boundary::{
     Input, Instant, Kind, Now, Outbox, Output, Process, QueueRelease, Start, described_writes, is_describing,
 };
 use seedfast_harness::assumptions::MAX_USUAL_UPTIME;
-use seedfast_runtime::identity::IdentityGuard;
 use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, Tap, drive_wrapped};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept, clients};
 use seedfast_runtime::transport::{Limits, MeshView};
@@ -39,7 +39,7 @@ struct JudgedProcess {
     descriptions: PendingDescriptions,
     mesh: MeshView<SimRuntime>,
     roster: NodeRoster<SimRuntime>,
-    guard: Option<Rc<IdentityGuard<SimRuntime>>>,
+    guard: Option<GuardInputs>,
 }
 
 impl StackNode {
@@ -156,6 +156,7 @@ async fn serve(
         Some(source) => Box::new(source.storage.writes.clone()),
         None => Box::new(()),
     };
+    let guard = guard.map(|guard| GuardInputs::new(guard, definition, &front_end, &stop));
     let mut process = JudgedProcess { protocol, descriptions, mesh: endpoint.watch(), roster, guard };
     let mut ports = Ports { endpoint, devices, clients: front_end.clients.clone(), stop };
     runtime.spawn(accept_clients(runtime.clone(), listener, greeting, front_end, |_| false, source));
@@ -210,7 +211,7 @@ impl Process for JudgedProcess {
         }
         let progress = nodes.slot(node).progress.get();
         self.roster.set_members(progress.version, progress.members);
-        self.guard.iter().for_each(|guard| guard.set_position(progress.position));
+        self.guard.iter().for_each(|guard| guard.after_turn(progress, &out.outputs()[first..]));
         nodes.judge_inner_turn(node, &out.outputs()[first..]);
     }
 }

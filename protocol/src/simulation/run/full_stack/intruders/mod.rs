@@ -2,23 +2,29 @@
 //!
 //! Only the tests of Seedfast run them: the claims would change the traces of users' seeds, and test no protocol. An
 //! intruder is a transport with a book and a record, at another port of a node's host. `beside` has those that run beside
-//! the node, and `reverted` the one that runs in its place.
+//! the node, and `reverted` the one that runs in its place. With `host`, a test runs whole clusters on copied directories.
 
 mod beside;
+mod host;
 mod reverted;
+
+pub use host::{GuardedHost, SmallFiles};
 
 use crate::NodeOrigin;
 use crate::Protocol;
-use crate::definition::NodeConfig;
+use crate::definition::{NodeConfig, ProtocolDefinition};
 use crate::simulation::run::nodes::RunningNodes;
 use crate::stack::book::ClusterBook;
-use crate::stack::{NodeRoster, NodeScreen, ScreenedNode};
+use crate::stack::readiness::ReportedProgress;
+use crate::stack::{ClientFrontEnd, NodeRoster, NodeScreen, ScreenedNode};
 use seedfast_boundary::random::Random;
-use seedfast_boundary::{ClusterId, Duration, NodeId, PeerSet, Range};
+use seedfast_boundary::{ClusterId, Duration, NodeId, Output, PeerSet, Range};
 use seedfast_runtime::identity::{ClusterLineage, IdentityGuard, IdentityRecord, RecordStore};
+use seedfast_runtime::runtime::clients::Clients;
+use seedfast_runtime::runtime::drive::Stop;
 use seedfast_runtime::runtime::{Device, Membership, Runtime};
 use seedfast_runtime::transport::{JournalId, Limits, Mesh, MeshView};
-use seedfast_runtime::{conflicts, open_without_registry, stored_position};
+use seedfast_runtime::{client_responses, conflicts, open_without_registry, stored_position};
 use seedfast_runtime_sim::SimRuntime;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -55,6 +61,33 @@ pub(crate) struct IntruderPlan {
     kind: IntruderKind,
     /// Counts the checks at which an intruder had been refused, or excluded if its kind demands that.
     refusals: Arc<AtomicU64>,
+}
+
+/// Passes a guard what the host of `serve` takes from the turns of its process.
+pub(super) struct GuardInputs {
+    guard: SimGuard,
+    clients: Clients,
+    stop: Stop,
+    is_completed: fn(&[u8]) -> bool,
+}
+
+impl GuardInputs {
+    pub(super) fn new(
+        guard: SimGuard,
+        definition: &ProtocolDefinition,
+        front_end: &ClientFrontEnd,
+        stop: &Stop,
+    ) -> Self {
+        let is_completed = definition.is_completed;
+        GuardInputs { guard, clients: front_end.clients.clone(), stop: stop.clone(), is_completed }
+    }
+
+    pub(super) fn after_turn(&self, progress: ReportedProgress, outputs: &[Output]) {
+        self.guard.set_position(progress.position);
+        if client_responses(&self.clients, outputs).any(self.is_completed) {
+            self.guard.note_request(&self.stop);
+        }
+    }
 }
 
 /// Adds intruders to the seeds of the full stack. A node panics if one has any effect. `refusals` counts their attempts.
@@ -154,7 +187,10 @@ impl IntruderPlan {
                 own.clone(),
             ));
         }
-        let store = slow_store(runtime.clone(), nodes, own.node);
+        let node = own.node;
+        let store = slow_store(runtime.clone(), move |record| {
+            nodes.slot(node).record.borrow_mut().identity = Some(record)
+        });
         let guard = NodeScreen::attach(runtime, mesh, roster, own, "the node".into(), store);
         runtime.spawn(self.clone().watch(runtime.clone(), mesh.watch(), roster.clone(), guard.clone()));
         guard
@@ -168,9 +204,11 @@ impl IntruderPlan {
         guard: SimGuard,
     ) {
         loop {
+            guard.set_members(roster.members());
             runtime.sleep(runtime.now().monotonic + CHECK_INTERVAL).await;
             assert_eq!(mesh.reformatted(), None, "this node would exit");
             assert_eq!(guard.record().exclusion, None, "this node would stop serving");
+            assert!(guard.record().forks.is_empty(), "this node refuses a peer: {}", guard.record());
             assert!(roster.version() < INTRUDING_VERSION, "this node has the members of an intruder");
             let conflicts = conflicts(&mesh);
             assert!(self.kind != IntruderKind::Absent || conflicts.is_empty(), "{conflicts:?}");
@@ -178,14 +216,15 @@ impl IntruderPlan {
     }
 }
 
-fn slow_store(runtime: SimRuntime, nodes: Rc<RunningNodes>, node: NodeId) -> RecordStore {
+/// Returns a store that passes each record to `keep` once its write has completed.
+fn slow_store(runtime: SimRuntime, keep: impl Fn(IdentityRecord) + Clone + 'static) -> RecordStore {
     Box::new(move |record| {
         let delay = Duration::from_millis(Random::new(&runtime.entropy()).below(MAX_WRITE_TIME));
         let written = runtime.sleep(runtime.now().monotonic + delay);
-        let nodes = nodes.clone();
+        let keep = keep.clone();
         Box::pin(async move {
             written.await;
-            nodes.slot(node).record.borrow_mut().identity = Some(record);
+            keep(record);
             true
         })
     })
