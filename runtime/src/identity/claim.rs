@@ -7,6 +7,7 @@
 //! excluded: superseded NAME | reverted WITNESS START
 //! readmitted: GAP waiting | GAP with ID...
 //! voters: ID...
+//! connected: ID...
 //! seen: NODE TAIL
 //! ```
 
@@ -32,6 +33,8 @@ pub struct IdentityClaim {
     pub(super) readmission: Option<Readmission>,
     /// The members; empty if it does not know them, or its release does not state them.
     pub(super) members: PeerSet,
+    /// The peers whose streams to it are open.
+    pub(super) connected: PeerSet,
     /// The latest that it knows of the history of each peer.
     pub(super) seen: BTreeMap<NodeId, HistoryTail>,
 }
@@ -46,6 +49,7 @@ impl IdentityClaim {
             exclusion: None,
             readmission: None,
             members: PeerSet::EMPTY,
+            connected: PeerSet::EMPTY,
             seen: BTreeMap::new(),
         }
     }
@@ -59,6 +63,7 @@ impl IdentityClaim {
             exclusion: optional(text, "excluded", Exclusion::parse)?,
             readmission: optional(text, "readmitted", Readmission::parse)?,
             members: parse_nodes(text, MEMBERS)?,
+            connected: parse_nodes(text, "connected")?,
             seen: parse_seen(text)?,
         })
     }
@@ -66,13 +71,14 @@ impl IdentityClaim {
 
 impl fmt::Display for IdentityClaim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let IdentityClaim { lineage, tail, met, exclusion, readmission, members, seen } = self;
+        let IdentityClaim { lineage, tail, met, exclusion, readmission, members, connected, seen } = self;
         write!(f, "{lineage}")?;
         tail.iter().try_for_each(|tail| writeln!(f, "mark: {tail}"))?;
         write_nodes(f, "met", *met)?;
         exclusion.iter().try_for_each(|exclusion| writeln!(f, "excluded: {exclusion}"))?;
         readmission.iter().try_for_each(|readmission| writeln!(f, "readmitted: {readmission}"))?;
         write_nodes(f, MEMBERS, *members)?;
+        write_nodes(f, "connected", *connected)?;
         write_seen(f, seen)
     }
 }

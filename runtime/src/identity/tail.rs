@@ -76,6 +76,11 @@ impl HistoryTail {
         self.mark.directory == other.mark.directory && numbers.any(differs)
     }
 
+    /// Whether one has the latest start of the other. Otherwise they may have forked without showing it.
+    pub(super) fn overlaps(&self, other: &HistoryTail) -> bool {
+        self.start(other.mark.start).is_some() || other.start(self.mark.start).is_some()
+    }
+
     /// Whether this history has served a request since it forked from `other`. If the fork lies within the start that has
     /// served, the longer history counts as served, because only the number of that start is known.
     pub(super) fn has_served_apart_from(&self, other: &HistoryTail) -> bool {

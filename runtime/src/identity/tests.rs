@@ -238,3 +238,11 @@ fn a_request_before_the_fork_does_not_count_against_a_witness_of_0_2_0() {
     assert!(!continued(100, 50, "-").has_served_apart_from(&witnessed));
     assert!(continued(100, 50, "-s").has_served_apart_from(&witnessed));
 }
+
+#[test]
+fn a_mark_without_earlier_starts_overlaps_only_a_tail_that_has_its_start() {
+    let bare = HistoryTail::parse(&continued(100, 50, "ss").mark.to_string()).unwrap();
+    let lost = continued(200, 50, "s");
+    assert!(!bare.has_forked_from(&lost) && !bare.overlaps(&lost));
+    assert!(bare.overlaps(&continued(100, 50, "ss-")));
+}

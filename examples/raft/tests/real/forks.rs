@@ -133,6 +133,22 @@ fn a_run_from_the_volume_of_an_abandoned_history_stops_none_of_the_others() {
     site.assert_writes_survive(ALL);
 }
 
+#[test]
+fn a_readmitted_node_waits_for_an_intact_member_that_only_pauses() {
+    let mut site = after_lost_start();
+    site.swap(&[0], "backup", "lost");
+    site.start(&[1, 2, 0]);
+    site.await_stored(0, "excluded: reverted");
+    site.put(2, 6);
+    site.nodes.kill(&[0]);
+    site.expect("readmit --data raft-data/node-0 --accept-loss", 0, "takes part again");
+    site.nodes.signal(1, "STOP");
+    site.start(&[0]);
+    site.await_reason("waits for the members [1], to which others are connected");
+    site.nodes.signal(1, "CONT");
+    site.assert_writes_survive([1, 2, 0]);
+}
+
 /// Returns a stopped site whose nodes 0 and 1 have been readmitted. Node 2 has a checkpoint that they lack.
 fn with_readmitted_majority() -> Site {
     let mut site = after_lost_start();

@@ -160,12 +160,21 @@ impl<R: Runtime> IdentityGuard<R> {
         let is_replaced = |seen: &HistoryTail| {
             seen.mark.directory != theirs.mark.directory || seen.is_abandoned || seen.has_forked_from(theirs)
         };
+        let former = self.record().seen.get(&peer).cloned();
         self.record.borrow_mut().seen.retain(|node, seen| *node != peer || !is_replaced(seen));
         self.add_seen(peer, theirs);
+        if former.is_some_and(|former| former.has_forked_from(theirs) || !former.overlaps(theirs)) {
+            // The peers that are connected were judged by the former one.
+            self.restate();
+        }
         if self.lineage().is_formed && claim.lineage.is_formed {
             self.contested.update(|contested| contested.or(self.third_nodes(peer, claim, Divergence::Open)));
             for (node, seen) in claim.seen.iter().filter(|(node, _)| **node != self.node && **node != peer) {
-                self.add_seen(*node, seen);
+                // A report that may be of another history must not displace the evidence against that.
+                let is_comparable = |own: &HistoryTail| own.overlaps(seen) || own.has_forked_from(seen);
+                if self.record().seen.get(node).is_none_or(is_comparable) {
+                    self.add_seen(*node, seen);
+                }
             }
         }
     }

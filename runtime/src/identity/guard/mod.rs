@@ -138,6 +138,7 @@ impl<R: Runtime> IdentityGuard<R> {
             exclusion: record.exclusion.clone(),
             readmission: record.readmission,
             members: record.members,
+            connected: self.mesh.view().connected_peers(),
             seen: record.seen.clone(),
         }
     }

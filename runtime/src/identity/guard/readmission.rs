@@ -7,6 +7,7 @@
 //! |---|---|
 //! | a readmitted node that has chosen it | runs with the majority of that one |
 //! | a majority of intact members | rejoins, and accepts all peers: each majority has a member that has lost nothing |
+//! | an intact member that is connected to one which it has not met | waits, because it would have to refuse that one |
 //! | a majority only with itself, or with other readmitted nodes | runs with exactly one majority, and refuses any other witness |
 //! | such a majority, which is complete without it | waits until that has completed a request, and is then intact |
 //!
@@ -60,6 +61,8 @@ pub(super) enum ReadmissionStep {
     },
     /// These members have to run.
     AwaitMembers(PeerSet),
+    /// These members are connected to others, so they only pause, or lack a link to this node.
+    AwaitContact(PeerSet),
     /// This majority has to complete a request.
     AwaitRequest(PeerSet),
 }
@@ -148,8 +151,12 @@ impl<R: Runtime> IdentityGuard<R> {
             return ReadmissionStep::AwaitMembers(missing);
         };
         let chosen: PeerSet = majority.iter().map(|(.., node)| *node).collect();
+        let intact = running.iter().filter(|(_, claim)| PeerLoss::of(claim) == PeerLoss::Intact);
+        let unreached = missing.and(intact.flat_map(|(_, claim)| claim.connected.iter()).collect());
         if majority.iter().all(|(loss, ..)| *loss == PeerLoss::Intact) {
             ReadmissionStep::Rejoin
+        } else if !unreached.is_empty() {
+            ReadmissionStep::AwaitContact(unreached)
         } else if chosen.contains(self.node) {
             ReadmissionStep::RunWith { companions: chosen.without(self.node), missing }
         } else {
@@ -177,6 +184,7 @@ impl<R: Runtime> IdentityGuard<R> {
                 ReadmissionStep::Rejoin
                 | ReadmissionStep::RunWith { .. }
                 | ReadmissionStep::AwaitMembers(_)
+                | ReadmissionStep::AwaitContact(_)
                 | ReadmissionStep::AwaitRequest(_) => {}
             }
         }

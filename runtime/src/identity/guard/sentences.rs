@@ -89,7 +89,8 @@ impl<R: Runtime> IdentityGuard<R> {
             return Some(format!(
                 "node {} takes no part, because the cluster has forked, and the nodes {others:?} have gone on with another \
                  history of node {subject}: if one of the nodes runs on the wrong directory, put the right one back; \
-                 otherwise keep this directory, which may have writes that they lack, and {}, or restore the cluster",
+                 otherwise keep this directory, which may have writes that they lack, and {}, or restore the cluster \
+                 from the directories of one side",
                 self.node.0, self.if_lost
             ));
         }
@@ -110,6 +111,11 @@ impl<R: Runtime> IdentityGuard<R> {
             ReadmissionStep::AwaitMembers(missing) => format!(
                 "this node was readmitted, and waits for a majority: start the members {:?}, or restore the cluster",
                 ids(missing)
+            ),
+            ReadmissionStep::AwaitContact(unreached) => format!(
+                "this node was readmitted, and waits for the members {:?}, to which others are connected: check that they \
+                 respond, and their links to this node",
+                ids(unreached)
             ),
             ReadmissionStep::AwaitRequest(majority) => format!(
                 "this node was readmitted, and rejoins once the nodes {:?} have completed a request: send them one",
@@ -162,7 +168,8 @@ impl<R: Runtime> IdentityGuard<R> {
             {
                 format!(
                     "node {node} takes no part, because its backup is older than that of node {witness}: restore all nodes \
-                     from one `backup`, or from the copies of one stop of the cluster"
+                     from one `backup`, or from the copies of one stop of the cluster; if the cluster had forked, restore one side, \
+                     and name the other with --absent"
                 )
             }
             Exclusion::Reverted { witness: NodeId(witness), .. } => format!(
