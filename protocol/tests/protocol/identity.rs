@@ -450,8 +450,7 @@ fn with_fixed_members_only_a_subscriber_gets_further_introductions() {
 }
 
 #[test]
-fn a_peer_that_has_missed_a_move_and_has_run_with_the_copy_accepts_the_moved_node_only_once_that_is_readmitted()
- {
+fn a_peer_that_has_missed_a_move_and_has_run_with_the_copy_stays_apart_from_the_moved_node() {
     let club = ClubSite::new("club");
     let [first, second, third] = found(&club);
     drop((second, third));
@@ -470,7 +469,9 @@ fn a_peer_that_has_missed_a_move_and_has_run_with_the_copy_accepts_the_moved_nod
     moved.prints("lacks what node 2 has seen");
     wait_for("the exclusion", || fs::read_to_string(club.site.path("moved/history")).ok()?.find("excluded"));
     drop(moved);
-    club.expect("readmit --data moved --accept-loss", 0, "takes part again");
-    let _moved = club.serve(1, "--data moved");
-    club.ping("1=@3", 2);
+    // The moved node and node 0 were a majority too.
+    club.expect("readmit --data moved --accept-loss", 0, "with the majority in which it has run");
+    let moved = club.serve(1, "--data moved");
+    moved.prints("refuse the nodes [2]");
+    club.ping("1=@3", 0);
 }
