@@ -1,5 +1,5 @@
 //! Identifies the commit and all sources of the command, for `BuildIdentity`.
 
 fn main() {
-    seedfast_build_stamp::command();
+    seedfast_stamp::command();
 }

@@ -14,7 +14,7 @@ export default [
   },
   {
     // These scripts are concatenated, so that later ones use what is defined at the top level of earlier ones.
-    files: ['sim/campaign/assets/*.js'],
+    files: ['crates/campaign/assets/*.js'],
     languageOptions: { sourceType: 'script' },
     rules: { 'no-unused-vars': ['error', { vars: 'local' }] },
   },

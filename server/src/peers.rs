@@ -1,6 +1,6 @@
 //! Detection of replicas whose data directory was lost and formatted again. Each journal gets a random serial when it
 //! is formatted, and `DIR/peers` records the serials of the other replicas. A founding journal with another serial is
-//! refused, because its replica would vote without its earlier promises and votes (`runtime/src/transport/journals.rs`).
+//! refused, because its replica would vote without its earlier promises and votes (`crates/runtime/src/transport/journals.rs`).
 
 use crate::directory;
 use crate::exit_error::ExitError;

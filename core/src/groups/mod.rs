@@ -1,5 +1,5 @@
 //! Several replicated groups in one process, on one transport, one device and one table of timers
-//! (`boundary/src/lib.rs`, "Several groups in one process").
+//! (`crates/boundary/src/lib.rs`, "Several groups in one process").
 //!
 //! Each group is an unchanged [`Process`]. [`Groups`] passes each input to the one that it concerns, and translates the
 //! timers, operations and offsets in its outputs.

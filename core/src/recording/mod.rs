@@ -1,7 +1,7 @@
 //! The recording of one run of a replica: a recording of `seedfast-runtime` that begins with a [`RecordingHeader`].
 //!
 //! A [`Recorder`] writes it, a [`RecordingReader`] reads it back, and a [`Replay`] passes its turns to a new process.
-//! `runtime/src/recording/mod.rs` specifies the format.
+//! `crates/runtime/src/recording/mod.rs` specifies the format.
 
 mod header;
 

@@ -39,14 +39,14 @@ use std::path::Path;
 /// The crates of the simulator, each with the workspace crates that it may depend on, as `ARCHITECTURE.md` lists them. The
 /// names lack the prefix `seedfast-`.
 const SIMULATOR: &[(&str, &str)] = &[
-    ("build-stamp", ""),
+    ("stamp", ""),
     ("boundary", ""),
     ("help", ""),
     ("macros", ""),
     ("typed", "boundary"),
     ("sim", "boundary"),
     ("harness", "sim boundary"),
-    ("campaign", "build-stamp harness sim typed macros help boundary"),
+    ("campaign", "stamp harness sim typed macros help boundary"),
     ("containers", ""),
     ("requests", "campaign sim boundary"),
     ("init", "requests languages containers campaign sim"),
@@ -74,10 +74,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("runtime-sim", "sim runtime boundary"),
     ("scenarios", "runtime-sim harness sim kv core"),
     ("replay", "campaign sim runtime boundary"),
-    (
-        "seedfast",
-        "build-stamp replay scenarios init linux containers campaign harness sim core typed boundary",
-    ),
+    ("seedfast", "stamp replay scenarios init linux containers campaign harness sim core typed boundary"),
     ("conformance", "core"),
     ("testkit", "core"),
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.
@@ -241,7 +238,7 @@ fn core() -> TaskResult {
     if let Some(line) = features.lines().find(|line| line.contains("feature \"std\"")) {
         return failed(format!("a dependency of seedfast-core uses the standard library: {line}"));
     }
-    for file in ["boundary/src/lib.rs", "runtime/src/lib.rs", "core/src/lib.rs"] {
+    for file in ["crates/boundary/src/lib.rs", "crates/runtime/src/lib.rs", "core/src/lib.rs"] {
         let source = shell::read(&shell::root().join(file))?;
         for attribute in ["#![no_std]", "#![forbid(unsafe_code)]"] {
             if !source.lines().any(|line| line == attribute) {

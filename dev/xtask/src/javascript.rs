@@ -8,19 +8,19 @@ const TOOLS: &str = ".ci/javascript";
 
 /// The scripts of the picture that have no types. This list only shrinks.
 const UNCHECKED: [&str; 13] = [
-    "sim/campaign/assets/colours.js",
-    "sim/campaign/assets/data.js",
-    "sim/campaign/assets/draw.js",
-    "sim/campaign/assets/filter.js",
-    "sim/campaign/assets/ground.js",
-    "sim/campaign/assets/lanes.js",
-    "sim/campaign/assets/main.js",
-    "sim/campaign/assets/minimap.js",
-    "sim/campaign/assets/panel.js",
-    "sim/campaign/assets/pick.js",
-    "sim/campaign/assets/scale.js",
-    "sim/campaign/assets/state.js",
-    "sim/campaign/assets/words.js",
+    "crates/campaign/assets/colours.js",
+    "crates/campaign/assets/data.js",
+    "crates/campaign/assets/draw.js",
+    "crates/campaign/assets/filter.js",
+    "crates/campaign/assets/ground.js",
+    "crates/campaign/assets/lanes.js",
+    "crates/campaign/assets/main.js",
+    "crates/campaign/assets/minimap.js",
+    "crates/campaign/assets/panel.js",
+    "crates/campaign/assets/pick.js",
+    "crates/campaign/assets/scale.js",
+    "crates/campaign/assets/state.js",
+    "crates/campaign/assets/words.js",
 ];
 
 pub(crate) fn run() -> TaskResult {
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn only_the_errors_of_unchecked_files_are_ignored() {
         let (old, new) = (
-            "sim/campaign/assets/main.js(1,2): error\n  why\n",
+            "crates/campaign/assets/main.js(1,2): error\n  why\n",
             "campaign/assets/new.js(3,4): error\n  how\n",
         );
         let general = "error TS2688: Cannot find type definition file for 'node'.\n";

@@ -91,7 +91,7 @@ mod tests {
         let source =
             "mod tests {\n  proptest! {\n    fn a(x in 0..1) {\n    }\n    fn b(\n    }\n  }\n  fn c() {}\n}";
         assert_eq!(property_names(source), ["a", "b"]);
-        let files = ["core/kv/tests/store/scan.rs", "kv/tests/scan.rs", "core/src/log/tests/a.rs"];
+        let files = ["crates/kv/tests/store/scan.rs", "kv/tests/scan.rs", "core/src/log/tests/a.rs"];
         assert_eq!(files.map(target_flag), ["--test=store", "--test=scan", "--lib"]);
     }
 }

@@ -1,4 +1,4 @@
-//! Checks that the kernel knows no language. That knowledge belongs to `linux/languages/`.
+//! Checks that the kernel knows no language. That knowledge belongs to `crates/languages/`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -32,7 +32,7 @@ fn the_kernel_names_no_language() {
         ["struct GoTable;", "if is_java {", "\"libpython3\"", "hook.py", "go_home(RemoteEnd::Node(1))"];
     assert_eq!(lines.map(|line| names_language(line, &names)), [true, true, true, true, false]);
 
-    let mut pending = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("../../linux/kernel/src")];
+    let mut pending = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates/kernel/src")];
     let mut found = String::new();
     while let Some(path) = pending.pop() {
         let mut text = path.file_name().unwrap().display().to_string() + "\n";
@@ -45,5 +45,5 @@ fn the_kernel_names_no_language() {
             found += &format!("{}:{number}: {}\n", path.display(), line.trim());
         }
     }
-    assert!(found.is_empty(), "move this behind a hook of linux/languages:\n{found}");
+    assert!(found.is_empty(), "move this behind a hook of crates/languages:\n{found}");
 }

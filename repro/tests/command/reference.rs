@@ -6,7 +6,7 @@ use crate::fakes::{Scratch, read_text};
 use serde_json::{Value, json};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-const KEYS: &str = "linux/src/cluster/file/keys.txt";
+const KEYS: &str = "crates/linux/src/cluster/file/keys.txt";
 const RENEWAL: &str = "`UPDATE_EXPECT=1 cargo test -p seedfast --test command reference`";
 /// A text with a parameter can take the place of any value.
 const PARAMETER: &str = r"\{[^{}]+\}";

@@ -1,7 +1,7 @@
 //! Runs replicas with the numbers of an old production cluster, while the simulation numbers nodes and slots from 0.
 //!
 //! Operators choose the numbers of replicas, from 0 to 63; a cluster that has served for years has high slots and
-//! ballots; and a process on a real machine cannot count its incarnations (`runtime/src/runtime/drive.rs`). Schedules,
+//! ballots; and a process on a real machine cannot count its incarnations (`crates/runtime/src/runtime/drive.rs`). Schedules,
 //! traces and oracles use small dense numbers. `Renumbered` translates between the two, in both directions and only
 //! here.
 

@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_majority_of_the_journals_that_a_release_has_filled_moves_to_larger_ones() {
-        let fixture = Fixture::at(concat!(env!("CARGO_MANIFEST_DIR"), "/../core/kv/tests/journals"));
+        let fixture = Fixture::at(concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/kv/tests/journals"));
         let journals = |name: &str| [0, 2].map(|id| (id, fixture.read(&format!("{name}-{id}"))));
         let outgrown = enlarged::<Store>(&journals("outgrown"), 64).expect("it is restored");
         assert!(outgrown.store(Store::bytes) > 6 << 20);

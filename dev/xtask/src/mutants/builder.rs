@@ -151,7 +151,7 @@ pub(super) fn plant(all: &[Mutant]) -> TaskResult<ChangedFiles> {
 /// Returns the expression with which the code of a file reads the number of the enabled mutant.
 fn selector(file: &str) -> TaskResult<String> {
     let owner = match file.split_once("/src/").map_or("", |(directory, _)| directory) {
-        "boundary" => "crate",
+        "crates/boundary" => "crate",
         other if read(&format!("./{other}/Cargo.toml"))?.contains("\nseedfast-boundary") => {
             "seedfast_boundary"
         }
@@ -169,7 +169,8 @@ fn add_switch(shared: &[&Mutant], files: &mut ChangedFiles) -> TaskResult {
         }
     }
     let reexport = "\npub use seedfast_boundary::mutant;\n";
-    for (library, addition) in [("boundary/src/lib.rs", SWITCH_MODULE), ("core/src/lib.rs", reexport)] {
+    for (library, addition) in [("crates/boundary/src/lib.rs", SWITCH_MODULE), ("core/src/lib.rs", reexport)]
+    {
         let text = files.remove(library).map_or_else(|| read(library), Ok)?;
         files.insert(library.to_owned(), text + addition);
     }

@@ -20,12 +20,12 @@ pub(super) const LABELS: &str = "dev/xtask/equivalent.toml";
 const SOURCES: [&str; 8] = [
     "core/src/paxos",
     "core/src/groups",
-    "core/kv/src/store*",
-    "core/kv/src/table*",
-    "core/kv/src/expiry.rs",
-    "core/kv/src/snapshot.rs",
-    "core/kv/src/restore.rs",
-    "core/kv/src/value.rs",
+    "crates/kv/src/store*",
+    "crates/kv/src/table*",
+    "crates/kv/src/expiry.rs",
+    "crates/kv/src/snapshot.rs",
+    "crates/kv/src/restore.rs",
+    "crates/kv/src/value.rs",
 ];
 /// Beginnings of the names of files and functions that only test or describe the code.
 const NOT_MUTATED: [&str; 6] = ["tests", "properties", "observe", "describe", "sometimes", "fmt"];

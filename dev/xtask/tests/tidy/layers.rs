@@ -35,10 +35,10 @@ fn points_upwards(layers: &str, file: &str, code: &str) -> bool {
 #[test]
 fn each_layer_of_linux_uses_only_those_below_it() {
     let crates = [
-        ("linux/src/", "platform kernel job"),
-        ("linux/requests/src/", "wire faults support"),
+        ("crates/linux/src/", "platform kernel job"),
+        ("crates/requests/src/", "wire faults support"),
         (
-            "linux/kernel/src/",
+            "crates/kernel/src/",
             "file_system lifecycle platform kernel/base kernel/file_system kernel/settings kernel/progress",
         ),
     ];
@@ -54,7 +54,7 @@ fn each_layer_of_linux_uses_only_those_below_it() {
 fn each_room_of_campaign_uses_only_those_before_it() {
     let rooms = "base run store options traffic explore engine explain shrink show why play investigation report commands testing cli";
     let found = lines(rust(), |name, code| {
-        let Some(file) = name.strip_prefix("sim/campaign/src/") else { return false };
+        let Some(file) = name.strip_prefix("crates/campaign/src/") else { return false };
         if !rooms.split(' ').any(|room| words(file).next() == Some(room)) {
             return !["lib.rs", "internals.rs"].iter().any(|outside| file.starts_with(outside));
         }
@@ -76,7 +76,7 @@ fn the_plan_of_a_protocol_uses_only_its_statements() {
 fn subsystems_of_linux_do_not_reach_the_whole_kernel() {
     let subsystems = ["files", "netlink", "network", "sockets", "unix"];
     let found = lines(rust(), |name, code| {
-        subsystems.iter().any(|folder| name.starts_with(&format!("linux/kernel/src/kernel/{folder}/")))
+        subsystems.iter().any(|folder| name.starts_with(&format!("crates/kernel/src/kernel/{folder}/")))
             && !name.ends_with("/call.rs")
             && words(code).any(|word| word == "Kernel")
     });

@@ -153,7 +153,7 @@ fn processes_are_described_in_technical_terms() {
 
 /// Returns the doc comments of the files that define the commands of `seedfast`, from which clap makes the help.
 fn help_of_the_simulator() -> Vec<(String, String)> {
-    let crates = ["sim/campaign/src/", "repro/src/", "runtime/help/src/"];
+    let crates = ["crates/campaign/src/", "repro/src/", "crates/help/src/"];
     let mut sources = files(|name| crates.iter().any(|folder| name.starts_with(folder)));
     sources.retain(|(_, text)| text.contains("#[arg(") || text.contains("#[command("));
     for (_, text) in &mut sources {
@@ -217,12 +217,12 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
     let outside = |name: &str, code: &str| {
         let belongs = [
             "runtime-real/src/sys_",
-            "linux/src/job/sys_",
+            "crates/linux/src/job/sys_",
             "protocol/src/sys_",
             "protocol/src/simulation/run/host/sys_",
-            "linux/kernel/src/platform/sys_",
-            "linux/kernel/src/platform/function/sys_",
-            "linux/kernel/src/platform/executable/sys_",
+            "crates/kernel/src/platform/sys_",
+            "crates/kernel/src/platform/function/sys_",
+            "crates/kernel/src/platform/executable/sys_",
             "host/tests/programs/sys_",
             "host/tests/linux/sys_",
             "examples/crates/src/stores/sys_",
@@ -260,7 +260,7 @@ fn core_and_sim_use_no_clock_thread_random_map_or_float() {
         ["HashMap", "HashSet", "RandomState", "SystemTime", "thread_rng", "from_os_rng", "f32", "f64"];
     let found = lines(
         files(|name| {
-            ["boundary/src/", "runtime/src/", "core/src/", "protocol/src/log/", "sim/src/"]
+            ["crates/boundary/src/", "crates/runtime/src/", "core/src/", "protocol/src/log/", "sim/src/"]
                 .iter()
                 .any(|place| name.starts_with(place))
                 && name.ends_with(".rs")
@@ -298,6 +298,18 @@ fn no_file_contains_an_absolute_path_of_one_machine() {
 }
 
 #[test]
+fn no_crate_lies_inside_another() {
+    let manifests = files(|name| name.ends_with("/Cargo.toml") && !name.starts_with("examples/"));
+    let folders = Vec::from_iter(manifests.iter().map(|(name, _)| name.trim_end_matches("Cargo.toml")));
+    let is_nested =
+        |folder: &&&str| folders.iter().any(|outer| outer != *folder && folder.starts_with(outer));
+    none(
+        folders.iter().filter(is_nested).map(|&folder| folder.to_owned()).collect(),
+        "move these to `crates/`",
+    );
+}
+
+#[test]
 fn the_lock_file_uses_only_one_registry() {
     let lock = std::fs::read_to_string(root().join("Cargo.lock")).expect("the lock file is committed");
     let sources = lock.lines().filter_map(|line| line.strip_prefix("source = "));
@@ -322,9 +334,17 @@ fn invariants_are_numbered_once_in_one_table() {
     let known = invariants(&table);
     let mut unknown = Vec::new();
     let spoken = files(|name| {
-        let ours = ["boundary/", "runtime/", "core/", "sim/harness/", "scenarios/", "dev/spec/"]
-            .iter()
-            .any(|place| name.starts_with(place));
+        let ours = [
+            "crates/boundary/",
+            "crates/runtime/",
+            "core/",
+            "crates/kv/",
+            "crates/harness/",
+            "scenarios/",
+            "dev/spec/",
+        ]
+        .iter()
+        .any(|place| name.starts_with(place));
         ours && [".rs", ".tla", ".cfg", ".toml", ".list"].iter().any(|end| name.ends_with(end))
     });
     for (name, text) in spoken {

@@ -1,6 +1,6 @@
 //! Byzantine nodes (`docs/protocols/byzantine.md`). Such a node runs the user's code, and its host edits what it sends.
 //!
-//! - `node` is that host, and executes the rules that `sim/harness/src/rules/lies.rs` draws; `record` reports what it has done
+//! - `node` is that host, and executes the rules that `crates/harness/src/rules/lies.rs` draws; `record` reports what it has done
 //! - `fields` finds the fields of a value in its encoding, and `changes` changes one of them
 
 mod changes;

@@ -1,5 +1,5 @@
 //! Several groups in one process, each a stub that emits drawn outputs. Every input has to reach the group that it
-//! concerns and no other, and the groups have to share the device as `boundary/src/lib.rs` states.
+//! concerns and no other, and the groups have to share the device as `crates/boundary/src/lib.rs` states.
 
 use super::driver::{PEER, first_start};
 use super::{CaseVerdict, EdgeDraws, same};

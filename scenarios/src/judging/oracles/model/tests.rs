@@ -1,6 +1,6 @@
 //! The store returns the same replies as the model, command by command.
 
-#[path = "../../../../../core/kv/tests/store/common.rs"]
+#[path = "../../../../../crates/kv/tests/store/common.rs"]
 mod generators;
 
 use super::*;

@@ -1,0 +1,5 @@
+//! Identifies the sources of the simulator, for `BuildIdentity`.
+
+fn main() {
+    seedfast_stamp::simulator();
+}

@@ -1,5 +1,0 @@
-//! Identifies the sources of the simulator, for `BuildIdentity`.
-
-fn main() {
-    seedfast_build_stamp::simulator();
-}
