@@ -5,11 +5,6 @@ use crate::base::user_error::UserError;
 use seedfast_sim::Scenario;
 use std::time::Instant;
 
-/// Makes one line of at most about `width` characters.
-pub fn clipped(text: &str, width: usize) -> String {
-    crate::base::text::clipped(text, width)
-}
-
 /// Returns the sentence of an error without its next step.
 pub fn without_advice(error: UserError) -> String {
     error.without_advice()

@@ -51,15 +51,14 @@ pub use testing::{Check, check};
 pub use base::encoding::{InvalidText, decode, decode_allowing_latin_1, decode_leniently};
 pub use base::exact_time::{TimeUnit, exact_down_to};
 pub use base::memory::machine_memory;
-pub use base::old_program::{OLD_PROGRAM_FAILED, UPGRADE_FROM, with_old_program};
+pub use base::old_program::with_old_program;
 pub use base::secrets::{
     SECRET_PLACEHOLDER, conceal_variable, is_secret_field, is_secret_header, is_secret_name, looks_generated,
     mask, mask_data,
 };
-pub use base::stack::{STACK_BYTES, naming_overflow};
+pub use base::stack::STACK_BYTES;
 pub use base::status::{StatusEntry, pause_status};
 pub use base::user_error::FailedStart;
-pub use base::watchdog::{stretched, within_watchdog};
 pub use explain::faults::FaultWording;
 pub use explore::NumberedSchedules;
 pub use explore::census::{Census, CensusLevel};
@@ -68,10 +67,7 @@ pub use explore::requests::tally::*;
 pub use explore::requests::{
     JudgedSchedule, RepeatedExploration, RequestSupport, RequestSurvey, TOO_LONG, install_request_support,
 };
-pub use internals::{before_deadline, clipped, load_scenario_file, set_deadline, without_advice};
-pub use report::notes::add_note;
-pub use report::time_scale::TimeScale;
-pub use report::{mismatch_advice, set_mismatch_advice, set_unseeded_std};
+pub use internals::{before_deadline, load_scenario_file, set_deadline, without_advice};
 pub use run::events::matches_words;
 pub use run::execute::{execute, run};
 pub use run::extra_runs::extra_run;
@@ -83,9 +79,10 @@ pub use run::known::{
 pub use run::monitor::{ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition};
 pub use run::pool::{PooledRun, RunPool, run_one};
 pub use run::template::template;
-pub use run::threads::{WorkerThreads, is_worker_thread};
+pub use run::threads::WorkerThreads;
 pub use run::trial::Trial;
-pub use show::CAUGHT_PANIC_LEVEL;
+pub use seedfast_harness::reporting::{add_note, clipped, mismatch_advice};
+pub use seedfast_worker::watchdog::stretched;
 pub use show::otlp::file::{export_error, print_summary, write_traces};
 pub use show::otlp::masking::mask_value;
 pub use show::recorded::{DescribedEvent, recorded_page};

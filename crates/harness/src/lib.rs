@@ -20,6 +20,7 @@ pub mod linearizable;
 pub mod printed;
 pub mod process_cluster;
 mod process_spec;
+pub mod reporting;
 pub mod rules;
 pub mod sampler;
 mod timers;

@@ -15,6 +15,7 @@ const SIMULATOR: &[&str] = &[
     "crates/typed",
     "sim",
     "crates/harness",
+    "crates/worker",
     "crates/campaign",
     "crates/containers",
     "crates/languages",

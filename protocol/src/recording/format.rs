@@ -4,10 +4,10 @@ use super::causes::ReplayedUses;
 use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition, Refounding, take_task_panic};
 use crate::simulation::host::deep::with_nesting;
 use crate::simulation::host::lines::with_lines;
-use seedfast_campaign::panics::quietly;
 use seedfast_replay::{RecordingFormat, RecordingOrigin, ReplaySubject};
 use seedfast_runtime::recording::ProtocolHeader;
 use seedfast_typed::Nesting;
+use seedfast_worker::panics::quietly;
 use std::rc::Rc;
 #[cfg(feature = "serve")]
 use {seedfast_replay::CrashInterceptor, seedfast_runtime_real::CrashDelay};

@@ -5,11 +5,11 @@ use super::plan::phases::PINNED;
 use super::run::{canaries, protocol_scene};
 use super::statements::ProtocolPlanner;
 use crate::Protocol;
-use seedfast_campaign::naming_overflow;
 use seedfast_harness::ProcessSpec;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{Canary, CanaryRun, KnownFailures, Plan, PlanNumbers, Probe, Scenario, Scene};
 use seedfast_typed::Nesting;
+use seedfast_worker::stack::naming_overflow;
 use std::collections::BTreeMap;
 
 impl Scenario for ProtocolPlanner<'_> {

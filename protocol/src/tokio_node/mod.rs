@@ -176,7 +176,7 @@ impl<P: TokioProcess> TokioNode<P> {
     pub fn new(state: P) -> Self {
         #[cfg(feature = "sim")]
         if !executor::HAS_SEED {
-            seedfast_campaign::set_mismatch_advice(
+            seedfast_harness::reporting::set_mismatch_advice(
                 "`tokio::select!` and `watch` replay only in a build with `--cfg tokio_unstable`, which this one lacks: \
                  set it in .cargo/config.toml (docs/protocols/tokio.md)",
             );

@@ -147,7 +147,7 @@ fn a_worker_runs_seeds_itself_until_one_changes_a_thread_local() {
         let shared = seen.clone();
         let judge = move || {
             let starts = if uses_thread_local { STARTS.replace(1) } else { 0 };
-            shared.lock().unwrap().push((seedfast_campaign::is_worker_thread(), starts));
+            shared.lock().unwrap().push((seedfast_worker::threads::is_worker_thread(), starts));
             SilentJudge
         };
         let protocol = leases().full_stack_percent(30).judge("nothing", judge);

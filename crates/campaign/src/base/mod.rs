@@ -12,15 +12,16 @@ pub(crate) mod markup;
 pub(crate) mod memory;
 pub mod names;
 pub(crate) mod old_program;
-pub mod panics;
 pub(crate) mod parameters;
 pub mod progress;
 pub(crate) mod secrets;
 pub mod seeds;
-pub(crate) mod stack;
 pub(crate) mod status;
 pub mod text;
 #[cfg(feature = "commands")]
 pub(crate) mod ticker;
 pub mod user_error;
 pub(crate) mod watchdog;
+
+pub use seedfast_worker::panics;
+pub(crate) use seedfast_worker::stack;

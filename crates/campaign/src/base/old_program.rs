@@ -11,10 +11,7 @@ use seedfast_boundary::checksum::xxh3_64;
 use std::cell::RefCell;
 use std::path::Path;
 
-/// The flag. Among the parameters of a scenario it is the name of the label, and in `with_parameters` that of the path.
-pub const UPGRADE_FROM: &str = "--upgrade-from";
-/// Begins the reason of a refusal that ends a campaign, because later seeds would meet the same program.
-pub const OLD_PROGRAM_FAILED: &str = "the old program has failed: ";
+pub(crate) use seedfast_harness::reporting::{OLD_PROGRAM_FAILED, UPGRADE_FROM};
 
 /// The program that the user has named.
 #[derive(Clone)]

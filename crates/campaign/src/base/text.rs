@@ -6,6 +6,8 @@ use seedfast_harness::inert;
 use std::io::{self, Write};
 use std::path::Path;
 
+pub(crate) use seedfast_harness::reporting::clipped;
+
 /// The streams for results and progress, and the capabilities of the terminal.
 pub struct Console<'a> {
     /// The stream for results.
@@ -193,14 +195,6 @@ pub(crate) fn masked_violation_lines(invariant: &str, what: &str, most: usize) -
 pub(crate) fn violation_text(invariant: &str, what: &str, paint: Paint) -> String {
     let lines = masked_violation_lines(invariant, what, VIOLATION_LINES);
     format!("  {}  {}\n", paint.bold(&invariant.replace('\n', " ")), lines.join("\n  "))
-}
-
-/// Makes one line of at most about `width` characters.
-pub(crate) fn clipped(text: &str, width: usize) -> String {
-    match text.char_indices().nth(width) {
-        Some((end, _)) => text[..end].replace('\n', " ") + "..",
-        None => text.replace('\n', " "),
-    }
 }
 
 /// Splits a text into at most `most` lines. Of too many, those in the middle are left out, because a panic ends with

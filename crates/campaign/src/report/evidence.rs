@@ -2,12 +2,13 @@
 
 use super::canaries::NO_CATCH;
 use super::kinds::pasteable;
-use super::notes::{self, NOTE_SUBJECT};
+use super::notes;
 use super::warning_class::{NO_SEEDS, STALE_REGRESSION, Strictness, WarningClass};
 use crate::base::secrets;
 use crate::base::text::{Paint, count, grouped, percent, wrapped};
 use crate::run::known::TO_REVIEW;
 use crate::store::scenario_files;
+use seedfast_harness::reporting::NOTE_SUBJECT;
 use seedfast_harness::warnings::FAULTS;
 use seedfast_harness::{ROLE_SUBJECT, RULE_SUBJECT};
 use seedfast_sim::evidence::{Evidence, EvidenceWarning, RuleEvidence, SubjectEvidence, names_warning};

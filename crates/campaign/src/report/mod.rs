@@ -33,10 +33,10 @@ use crate::engine::campaign::{Findings, Stuck};
 use crate::engine::refusal::RefusedSeeds;
 use crate::report::conclusion::Conclusion;
 use crate::run::rerun::{Difference, Mismatch, Origin};
+use seedfast_harness::reporting::{mismatch_advice, seeding_obstacle};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
-use std::sync::OnceLock;
 
 /// The paths of written bundles, by their keys.
 pub(crate) type Saved = BTreeMap<String, PathBuf>;
@@ -126,32 +126,13 @@ fn how_to_replay(scenario: &str, seed: u64, paint: Paint, again: ReplayHint<'_>)
     text
 }
 
-static SEEDING_OBSTACLE: OnceLock<&str> = OnceLock::new();
-
-/// Notes why the randomness and the clocks of std do not follow the seed in this program, for the reports of mismatches.
-pub fn set_unseeded_std(obstacle: &'static str) {
-    SEEDING_OBSTACLE.get_or_init(|| obstacle);
-}
-
-static MISMATCH_ADVICE: OnceLock<&str> = OnceLock::new();
-
-/// Adds a line to the reports of mismatches. It names a likely cause that only this program has.
-pub fn set_mismatch_advice(advice: &'static str) {
-    MISMATCH_ADVICE.get_or_init(|| advice);
-}
-
-/// Returns the line of [`set_mismatch_advice`] with its indentation and its end, or an empty string.
-pub fn mismatch_advice() -> String {
-    MISMATCH_ADVICE.get().map(|advice| format!("  {advice}\n")).unwrap_or_default()
-}
-
 /// Returns the usual causes of differences between two runs.
 pub(crate) fn suspects(origin: Option<Origin>) -> String {
     const USUAL: &str =
         "thread_rng, the order of a HashMap, Instant::now, an address, a static, the environment";
     const UNSEEDED: &str = "statics, addresses, threads and files,\n  and thus not fastrand, ahash, hashbrown's default hasher \
         or tokio::select! outside a `TokioNode` (docs/protocols/libraries.md)";
-    let seeded = match SEEDING_OBSTACLE.get() {
+    let seeded = match seeding_obstacle() {
         Some(obstacle) => {
             format!("rand, getrandom, HashMap, Instant and SystemTime are not seeded here: {obstacle};\n  seeding also cannot cover")
         }

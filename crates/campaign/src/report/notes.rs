@@ -4,15 +4,9 @@
 
 use super::conclusion::Conclusion;
 use super::evidence::counts;
+use seedfast_harness::reporting::NOTE_SUBJECT;
 use seedfast_sim::evidence::{Evidence, SubjectEvidence};
 use serde_json::{Value, json};
-
-pub(super) const NOTE_SUBJECT: &str = "note on ";
-
-/// Adds a note of at most 200 characters about a subject. Reports show the counts that are added to the result.
-pub fn add_note<'a>(evidence: &'a mut Evidence, subject: &str, text: &str) -> &'a mut SubjectEvidence {
-    evidence.of(&format!("{NOTE_SUBJECT}{subject}")).quote(text)
-}
 
 struct ReportNote<'a> {
     subject: &'a str,

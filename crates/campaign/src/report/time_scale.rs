@@ -4,45 +4,11 @@
 //! adds up over seeds and shards, and a protocol has only a few such values.
 
 use super::conclusion::Conclusion;
-use super::notes::NOTE_SUBJECT;
 use crate::base::duration::approximate;
+use seedfast_harness::reporting::{FAULT_LENGTH, MAIN_TIMEOUT, NOTE_SUBJECT, SEED_TIMEOUT};
 use seedfast_harness::sampler::MILLI;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{Plan, PlanKey};
 use serde_json::{Value, json};
-
-const MAIN_TIMEOUT: &str = "the main timeout";
-const SEED_TIMEOUT: &str = "the timeout of seeds";
-const FAULT_LENGTH: &str = "the length of faults";
-
-/// The time scale of one run, in milliseconds.
-#[derive(Clone, Copy, Debug)]
-pub struct TimeScale {
-    main_timeout: u64,
-    timeout: u64,
-    faults: u64,
-}
-
-impl TimeScale {
-    /// Returns that of a plan, if a seed of a protocol has drawn it.
-    pub fn of_plan(plan: &Plan) -> Option<Self> {
-        let schedule = &plan.schedule;
-        Some(TimeScale {
-            main_timeout: plan.get(&PlanKey::TimeoutMillis)?,
-            timeout: plan.get(&PlanKey::SeedTimeoutMillis)?,
-            faults: schedule.heal_time().unwrap_or(schedule.end) / MILLI,
-        })
-    }
-
-    /// Adds it to the evidence of its run.
-    pub fn add_to(self, evidence: &mut Evidence) {
-        let quantities =
-            [(MAIN_TIMEOUT, self.main_timeout), (SEED_TIMEOUT, self.timeout), (FAULT_LENGTH, self.faults)];
-        for (quantity, millis) in quantities {
-            evidence.of(&format!("{NOTE_SUBJECT}{quantity}")).count(&millis.to_string(), 1);
-        }
-    }
-}
 
 /// The values of one quantity over some seeds, in milliseconds.
 struct MillisSpread {

@@ -14,7 +14,8 @@ pub(crate) mod replayed;
 pub mod rerun;
 mod submissions;
 pub(crate) mod template;
-pub(crate) mod threads;
 pub(crate) mod trial;
 pub(crate) mod triggers;
 pub(crate) mod variation;
+
+pub(crate) use seedfast_worker::threads;

@@ -53,9 +53,6 @@ use seedfast_sim::{
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The level of the logged line with which a replay shows a panic that a node has caught.
-pub const CAUGHT_PANIC_LEVEL: &str = "PANIC";
-
 /// Number of records that a timeline examines of a storm or a stall, which only repeat themselves.
 const REPEATING_RECORDS: usize = 3_000;
 

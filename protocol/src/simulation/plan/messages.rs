@@ -2,10 +2,10 @@
 
 use super::course::SeedCourse;
 use crate::simulation::statements::ProtocolPlanner;
-use seedfast_campaign::panics::quietly;
 use seedfast_harness::sampler::Draw;
 use seedfast_runtime::transport::Limits;
 use seedfast_sim::{Plan, PlanKey};
+use seedfast_worker::panics::quietly;
 
 /// The limit of messages is one of these multiples of the smallest. A batch exceeds a limit that one entry does not.
 const MESSAGE_FACTORS: [u64; 5] = [1, 1, 4, 16, 64];

@@ -8,13 +8,13 @@ use super::messages::set_link_timeout;
 use super::sample_plan;
 use crate::simulation::statements::ProtocolPlanner;
 use seedfast_boundary::Instant;
-use seedfast_campaign::within_watchdog;
 use seedfast_harness::TimerProfile;
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_harness::sampler::{MILLI, SECOND, environment};
 use seedfast_sim::trace::{Event, EventKind, TraceReader, TraceSink, TurnCause};
 use seedfast_sim::{Fault, Nanos, Network, RunRequest, Scenario, Target, Timed, Turns, World, run_plan};
 use seedfast_typed::LINK_TIMER;
+use seedfast_worker::watchdog::within_watchdog;
 use std::ops::ControlFlow;
 
 const ISOLATED_AT: Nanos = 20 * SECOND;

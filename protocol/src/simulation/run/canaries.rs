@@ -7,11 +7,11 @@ use super::workload::DURABILITY;
 use crate::log::DamageFilter;
 use crate::simulation::statements::ProtocolPlanner;
 use seedfast_boundary::NodeId;
-use seedfast_campaign::within_watchdog;
 use seedfast_sim::{
     Canary, CanaryCatch, CanaryRun, FailureIdentity, Formatted, NoTrace, Outcome, Plan, RunRequest, Scenario,
     Scene, World, run_plan,
 };
+use seedfast_worker::watchdog::within_watchdog;
 use std::cell::Cell;
 
 /// Maximum number of seeds that are run to find out whether anything judges convergence.

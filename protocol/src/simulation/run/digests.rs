@@ -3,7 +3,7 @@
 use super::cluster_state::ClusterState;
 use super::nodes::{NodePhase, RunningNodes};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_campaign::add_note;
+use seedfast_harness::reporting::add_note;
 use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
 

@@ -5,7 +5,7 @@ use super::host::LibraryHost;
 use super::steps::SpecificationSet;
 use super::upgrade::{ForeignEvent, RunBuilds};
 use seedfast_boundary::{Instant, NodeId, Now, PeerSet};
-use seedfast_campaign::add_note;
+use seedfast_harness::reporting::add_note;
 use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
 use seedfast_typed::{TypedProcess, decode};

@@ -7,7 +7,7 @@ use super::upgrade::RunBuilds;
 use crate::definition::InspectableProcess;
 use crate::stack::readiness::HostedCondition;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
-use seedfast_campaign::add_note;
+use seedfast_harness::reporting::add_note;
 use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::Evidence;
 use seedfast_typed::{MetricSet, remove_invalid_metrics};

@@ -23,7 +23,7 @@ use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{
     Duration, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
 };
-use seedfast_campaign::TimeScale;
+use seedfast_harness::reporting::TimeScale;
 use seedfast_harness::{FaultBudget, ProcessObserver};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::otlp::ExportDecoder;

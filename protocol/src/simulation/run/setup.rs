@@ -27,7 +27,7 @@ use crate::simulation::plan::{existing_nodes, number};
 use crate::simulation::statements::ProtocolPlanner;
 use crate::{NodeConfig, NodeOrigin};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_campaign::TimeScale;
+use seedfast_harness::reporting::TimeScale;
 use seedfast_harness::sampler::Draws;
 use seedfast_harness::{FaultBudget, ValueOrder};
 use seedfast_sim::strike::StrikeEffect;

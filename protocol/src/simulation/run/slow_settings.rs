@@ -17,7 +17,7 @@ use crate::definition::ProtocolSetting;
 use crate::simulation::statements::ProtocolPlanner;
 use crate::simulation::statements::nanos;
 use crate::simulation::statements::settings::is_deployed;
-use seedfast_campaign::add_note;
+use seedfast_harness::reporting::add_note;
 use seedfast_harness::sampler::SECOND;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::trace::TraceSink;

@@ -2,7 +2,7 @@
 
 use crate::specification::{BrokenRule, RuleChecker, RuleTally, Specification, StepOrigin};
 use seedfast_boundary::{NodeId, Output};
-use seedfast_campaign::add_note;
+use seedfast_harness::reporting::add_note;
 use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence, RuleEvidence};
 use seedfast_typed::{STEP, decode_step, split_step, step_type_name, step_variants, variant_of_step};

@@ -2,8 +2,8 @@
 
 use crate::definition::ProtocolSetting;
 use crate::simulation::statements::ProtocolPlanner;
-use seedfast_campaign::UPGRADE_FROM;
 use seedfast_harness::SettingRanges;
+use seedfast_harness::reporting::UPGRADE_FROM;
 use seedfast_sim::{Nanos, Plan, PlanKey};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};

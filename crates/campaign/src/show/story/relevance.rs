@@ -1,8 +1,8 @@
 //! Scores the rows of a story, and selects those that it shows.
 
 use super::{NAMED, ProtocolRow, RowRole, has_digit, words};
-use crate::show::CAUGHT_PANIC_LEVEL;
 use crate::show::messages::slots;
+use seedfast_harness::reporting::CAUGHT_PANIC_LEVEL;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{BTreeMap, BTreeSet};
 

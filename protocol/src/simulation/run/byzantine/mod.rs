@@ -18,7 +18,7 @@ use fields::FieldTable;
 use record::SUBJECT;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{BufferMut, NodeId, PeerSet};
-use seedfast_campaign::add_note;
+use seedfast_harness::reporting::add_note;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_typed::{TypedProcess, decode, decode_start, encode};
 use serde::Serialize;

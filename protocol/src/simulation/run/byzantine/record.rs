@@ -1,10 +1,10 @@
 //! What a Byzantine node has sent to which nodes, for the report of a failure and for the evidence of a campaign.
 
 use seedfast_boundary::{NodeId, PeerSet, one_line};
-use seedfast_campaign::clipped;
-use seedfast_campaign::panics::quietly;
+use seedfast_harness::reporting::clipped;
 use seedfast_sim::LieVerb;
 use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_worker::panics::quietly;
 use std::collections::VecDeque;
 
 pub(super) const SUBJECT: &str = "byzantine";

@@ -4,7 +4,7 @@ use super::cluster::{DirectedCluster, IntoNodeId, step};
 use super::messages::TEXT_WIDTH;
 use crate::simulation::statements::nanos;
 use seedfast_boundary::{BufferMut, NodeId};
-use seedfast_campaign::clipped;
+use seedfast_harness::reporting::clipped;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{DirectedStep, LieRule, LieVerb};
 use seedfast_typed::{TypedService, encode};

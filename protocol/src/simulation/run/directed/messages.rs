@@ -2,7 +2,7 @@
 
 use super::cluster::{DirectedCluster, step};
 use seedfast_boundary::NodeId;
-use seedfast_campaign::clipped;
+use seedfast_harness::reporting::clipped;
 use seedfast_sim::{ArrivingMessage, DirectedStep, Fault, Nanos};
 use seedfast_typed::{TypedService, decode, is_same_message, message_in};
 

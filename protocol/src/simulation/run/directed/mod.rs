@@ -25,12 +25,12 @@ use crate::simulation::plan::sample_plan;
 use crate::simulation::statements::ProtocolPlanner;
 use crate::simulation::statements::nanos;
 use seedfast_boundary::id::MAX_NODES;
-use seedfast_campaign::{
-    UPGRADE_FROM, judge_directed, name_with_settings, naming_overflow, with_old_program,
-};
+use seedfast_campaign::{judge_directed, name_with_settings, with_old_program};
+use seedfast_harness::reporting::UPGRADE_FROM;
 use seedfast_harness::sampler::{MILLI, SECOND, environment};
 use seedfast_sim::{Fault, LiveRun, Nanos, Network, Plan, PlanKey, Scenario, Timed, Turns, catch_script};
 use seedfast_typed::TypedService;
+use seedfast_worker::stack::naming_overflow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;

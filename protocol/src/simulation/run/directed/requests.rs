@@ -6,7 +6,7 @@ use crate::retry::{ATTEMPT_TIMEOUT, AttemptFailure, RequestAttempts};
 use crate::simulation::run::nodes::TYPED_EVENT;
 use crate::simulation::run::upgrade::refused_sequence;
 use seedfast_boundary::{Buffer, BufferMut, NodeId, ObservationKind};
-use seedfast_campaign::clipped;
+use seedfast_harness::reporting::clipped;
 use seedfast_sim::{ClientId, ClientInput, DirectedStep, Nanos, Seen};
 use seedfast_typed::{
     Disposition, MALFORMED_REQUEST, MAX_REQUEST, TypedService, decode, encode, sequence_of,

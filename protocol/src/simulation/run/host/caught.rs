@@ -2,7 +2,7 @@
 
 use super::lines::add_line;
 use seedfast_boundary::{NodeId, one_line};
-use seedfast_campaign::{CAUGHT_PANIC_LEVEL, add_note};
+use seedfast_harness::reporting::{CAUGHT_PANIC_LEVEL, add_note};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{FailureIdentity, FailureRecord, with_caught_panic};
 use std::cell::{Cell, OnceCell, RefCell};

@@ -14,7 +14,7 @@ use caught::CaughtPanics;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::random::{Random, mix};
 use seedfast_boundary::{Input, Instant, Kind, NodeId, Now, Outbox, Process, WallTime};
-use seedfast_campaign::add_note;
+use seedfast_harness::reporting::add_note;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{ClockCopy, HostedRunOptions, ProcessCreation, ProcessHost, WALL_EPOCH};
 use std::cell::{Cell, RefCell};
@@ -54,7 +54,7 @@ impl LibraryHost {
         crate::sys_overflow::name_overflows();
         let thread = SeededThread::start(are_clocks_still)?;
         if thread.is_none() {
-            seedfast_campaign::set_unseeded_std(OBSTACLE);
+            seedfast_harness::reporting::set_unseeded_std(OBSTACLE);
         }
         let host = Rc::new(LibraryHost { thread, client_seed: mix(seed).into(), ..Self::default() });
         host.enter(|| {

@@ -2,7 +2,7 @@
 
 use super::sys_seeded::usage;
 use seedfast_boundary::NodeId;
-use seedfast_campaign::add_note;
+use seedfast_harness::reporting::add_note;
 use seedfast_sim::evidence::Evidence;
 use std::cell::OnceCell;
 

@@ -10,7 +10,7 @@ use crate::simulation::statements::old_build::{DeployedBuild, NodeReports, Rollb
 use crate::turns::call;
 use crate::turns::description::key;
 use seedfast_boundary::{Geometry, NodeId, ObservationKind, PeerSet};
-use seedfast_campaign::{UPGRADE_FROM, add_note};
+use seedfast_harness::reporting::{UPGRADE_FROM, add_note};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{FailureRecord, Fault, Formatted, Plan, PlanKey, SceneStrike, Seen};

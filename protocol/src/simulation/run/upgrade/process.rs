@@ -11,11 +11,11 @@ use seedfast_boundary::{
     Buffer, Geometry, Input, Instant, Kind, Media, NodeId, Now, Outbox, Output, Process, Start,
     is_describing, note,
 };
-use seedfast_campaign::OLD_PROGRAM_FAILED;
-use seedfast_campaign::panics::quietly;
+use seedfast_harness::reporting::OLD_PROGRAM_FAILED;
 use seedfast_runtime::recording::put_input;
 use seedfast_sim::{CLUSTER, FailureRecord};
 use seedfast_typed::{BranchOracle, MALFORMED_REQUEST, Messaging, MetricSet};
+use seedfast_worker::panics::quietly;
 use std::any::Any;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;

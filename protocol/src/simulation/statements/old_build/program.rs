@@ -3,7 +3,7 @@
 use crate::turns::channels::{self, TurnSocket};
 use crate::turns::description::BuildDescription;
 use crate::turns::{COMMAND, FactWriter, MAGIC, ReceivedFacts, VERSION, receive};
-use seedfast_campaign::stretched;
+use seedfast_worker::watchdog::stretched;
 use std::io::{self, BufReader, ErrorKind, PipeWriter, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};

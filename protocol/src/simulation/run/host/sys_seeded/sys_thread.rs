@@ -101,7 +101,7 @@ impl BorrowedWorker {
     fn new(sources: RunSources) -> Option<Self> {
         // A control run begins within another run, which may have changed thread-locals by now.
         let is_free = STATE.with(|state| !state.is_tainted.get() && state.clocks.get().is_none());
-        if !is_free || !seedfast_campaign::is_worker_thread() || !find_hash_keys() {
+        if !is_free || !seedfast_worker::threads::is_worker_thread() || !find_hash_keys() {
             return None;
         }
         let own = STATE.with(|state| ptr::from_ref(state).addr());

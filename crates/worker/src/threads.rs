@@ -2,7 +2,7 @@
 //!
 //! A booted cluster belongs to the thread that has started it, so a stage on new threads would have to boot again.
 
-use crate::base::stack::{on_scenario_thread, scenario_thread};
+use crate::stack::{on_scenario_thread, scenario_thread};
 use seedfast_sim::{BTreeMap, TreeEntry};
 use std::cell::Cell;
 use std::io;

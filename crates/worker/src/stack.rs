@@ -3,9 +3,9 @@
 use std::thread::Builder;
 
 #[cfg(feature = "typed")]
-pub(crate) use seedfast_typed::{Nesting, OVERFLOW_ADVICE, overflow_report, with_overflow_report};
+pub use seedfast_typed::{Nesting, OVERFLOW_ADVICE, overflow_report, with_overflow_report};
 #[cfg(not(feature = "typed"))]
-pub(crate) use untyped::{Nesting, OVERFLOW_ADVICE, overflow_report, with_overflow_report};
+pub use untyped::{Nesting, OVERFLOW_ADVICE, overflow_report, with_overflow_report};
 
 /// The usual size of a main thread's stack.
 pub const STACK_BYTES: usize = Nesting::Ordinary.stack_bytes();
@@ -15,46 +15,55 @@ pub const STACK_BYTES: usize = Nesting::Ordinary.stack_bytes();
 mod untyped {
     use std::sync::Arc;
 
-    pub(crate) const OVERFLOW_ADVICE: &str = "";
+    /// Nothing is known of the cause of an overflow.
+    pub const OVERFLOW_ADVICE: &str = "";
 
-    pub(crate) enum Nesting {
+    /// The stack that work needs.
+    pub enum Nesting {
+        /// That of its thread.
         Ordinary,
     }
 
     impl Nesting {
-        pub(crate) fn deep_if(_: bool) -> Self {
+        /// Returns the only kind of stack.
+        pub fn deep_if(_: bool) -> Self {
             Nesting::Ordinary
         }
 
-        pub(crate) const fn stack_bytes(self) -> usize {
+        /// Returns the size of the stack.
+        pub const fn stack_bytes(self) -> usize {
             8 << 20
         }
 
-        pub(crate) fn enter<T>(self, work: impl FnOnce() -> T) -> T {
+        /// Runs `work` on the present stack.
+        pub fn enter<T>(self, work: impl FnOnce() -> T) -> T {
             work()
         }
 
-        pub(crate) fn adopt<T>(self, work: impl FnOnce() -> T) -> T {
+        /// Runs `work` on the present stack, as the first work of its thread.
+        pub fn adopt<T>(self, work: impl FnOnce() -> T) -> T {
             work()
         }
     }
 
-    pub(crate) fn overflow_report() -> Option<Arc<str>> {
+    /// Returns no report.
+    pub fn overflow_report() -> Option<Arc<str>> {
         None
     }
 
-    pub(crate) fn with_overflow_report<T>(_: Option<Arc<str>>, work: impl FnOnce() -> T) -> T {
+    /// Runs `work`, and ignores the report.
+    pub fn with_overflow_report<T>(_: Option<Arc<str>>, work: impl FnOnce() -> T) -> T {
         work()
     }
 }
 
 /// Returns the builder of a thread that runs a scenario. Its work has to pass through [`on_scenario_thread`].
-pub(crate) fn scenario_thread(name: String) -> Builder {
+pub fn scenario_thread(name: String) -> Builder {
     Builder::new().name(name).stack_size(STACK_BYTES)
 }
 
 /// Returns the work of such a thread, which reports an overflow as the calling thread would.
-pub(crate) fn on_scenario_thread<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
+pub fn on_scenario_thread<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let report = overflow_report();
     move || Nesting::Ordinary.adopt(|| with_overflow_report(report, work))
 }
