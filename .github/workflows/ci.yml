@@ -51,5 +51,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo sim run
       - run: .ci/golden target/release/seedfast
+      - run: cargo components run journal replica store transport --for 5s
+      - run: .ci/golden --components target/release/seedfast-components
       - run: cargo build --locked -p seedfast-server
       - run: cargo test --locked -p seedfast-runtime-real

@@ -1,5 +1,5 @@
-//! The command line of [`seedfast_campaign::cli`], with what only the replicated core has: `explore journal`, and the replay of
-//! its cases and of recordings. A binary with its own scenarios needs to call only [`main`]:
+//! The command line of [`seedfast_campaign::cli`], with further commands, and the replay of the store's
+//! recordings. A binary with its own scenarios needs to call only [`main`]:
 //!
 //! ```no_run
 //! # static MINE: [&dyn seedfast::prelude::Scenario; 0] = [];
@@ -8,7 +8,7 @@
 //! }
 //! ```
 
-use crate::{explore, new, recording};
+use crate::{components, new, recording};
 use clap::Subcommand;
 use seedfast_campaign::cli::{self, Extension};
 use seedfast_campaign::options::{ReplayArgs, Show};
@@ -21,17 +21,11 @@ use std::process::ExitCode;
 #[doc(inline)]
 pub use seedfast_campaign::cli::Console;
 
-/// The subcommand that `explore journal` stands for. Its flags are not those of `explore SCENARIO`.
-const EXPLORE_JOURNAL: &str = "explore-journal";
-
 /// The test `reference` writes it from the definition of the keys.
 const SCHEMA: &str = include_str!("cluster.schema.json");
 
 #[derive(Subcommand)]
 enum CoreCommand {
-    /// Test the journal's recovery from every state that a crash can leave on its device
-    #[command(name = EXPLORE_JOURNAL, hide = true, override_usage = "seedfast explore journal [OPTIONS]")]
-    Explore(explore::Explore),
     /// Write a crate with a small protocol, its tests and a workflow for CI
     #[command(display_order = 0)]
     New(new::NewCrateArgs),
@@ -62,18 +56,10 @@ enum CoreCommand {
 }
 
 impl Extension for CoreCommand {
-    const EXPLORE_HELP: &str = "`explore journal` has flags of its own; see `help explore journal`.";
-    const EXAMPLES: &[&str] = &[
-        "explore journal --media disk --for 1m",
-        "new my-protocol",
-        "init",
-        "schema > cluster.schema.json",
-        "images --clean",
-    ];
+    const EXAMPLES: &[&str] = &["new my-protocol", "init", "schema > cluster.schema.json", "images --clean"];
 
     fn run(self, console: &mut Console<'_>) -> Result<u8, UserError> {
         match self {
-            CoreCommand::Explore(options) => explore::explore(&options, console),
             CoreCommand::New(options) => new::run(&options, console),
             CoreCommand::Schema => console.print_json(SCHEMA).map(|()| 0),
             #[cfg(all(
@@ -112,46 +98,18 @@ impl Extension for CoreCommand {
         }
     }
 
-    fn redirect(arguments: &mut [OsString]) {
-        let names_journal =
-            |pair: &[OsString]| pair[1] == "journal" && pair[0] != "--out" && pair[0] != "--junit";
-        if arguments.get(1).is_some_and(|command| command == "explore")
-            && arguments.windows(2).any(names_journal)
-        {
-            arguments[1] = EXPLORE_JOURNAL.into();
-        }
-    }
-
     fn replay(options: &ReplayArgs, console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
-        let path = Path::new(&options.what);
         // With a seed, `what` is the name of a scenario, even if a file of that name exists.
-        if options.seed.is_some() {
-            return Ok(None);
-        }
-        if let Some(paths) = recording::find(path)? {
+        if options.seed.is_none()
+            && let Some(paths) = recording::find(Path::new(&options.what))?
+        {
             return recording::replay(&paths, options, console).map(Some);
         }
-        let Some(case) = explore::case_in(path)? else { return Ok(None) };
-        if options.json {
-            return Err(UserError::new(
-                "the replay of a journal's case has no JSON report; leave out --json",
-            ));
-        }
-        explore::replay(&case, console).map(Some)
+        components::refuse_replay(options).map(|()| None)
     }
 
     fn export_traces(options: &Show, console: &mut Console<'_>) -> Result<Option<u8>, UserError> {
         recording::export_traces(options, console)
-    }
-
-    fn check_shrinkable(path: &Path) -> Result<(), UserError> {
-        match explore::case_in(path)? {
-            None => Ok(()),
-            Some(_) => Err(UserError::new(format!(
-                "{} is a case of `explore`, which shrinks its own cases; `replay` shows it",
-                path.display()
-            ))),
-        }
     }
 
     fn levels() -> Vec<cli::Level> {

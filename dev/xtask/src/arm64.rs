@@ -28,7 +28,8 @@ pub(crate) fn run(args: &Arm64Args) -> TaskResult {
     }
     let native = args.binary.as_deref().map_or_else(|| build(Flavour::DEBUG), |path| Ok(Binary::at(path)))?;
     let bundle = record_bundle(&native)?;
-    let (emulated, raft) = build_emulated()?;
+    let [emulated, components, raft] = build_emulated()?;
+    let emulated = Binary { path: emulated };
 
     let trace = replay(&native, &bundle, "x86-64")?;
     if replay(&emulated, &bundle, "arm64")? != trace {
@@ -39,17 +40,17 @@ pub(crate) fn run(args: &Arm64Args) -> TaskResult {
     }
     println!("a bundle from x86-64 replays on arm64 with the same {} bytes of trace", trace.len());
 
-    // The fourth file of hashes is for programs, which run only on x86-64.
-    let golden = ["golden", "toy", "paxos", "raft"].map(OsStr::new);
-    let programs =
-        [OsStr::new("--binary"), emulated.path.as_os_str(), OsStr::new("--raft"), raft.as_os_str()];
+    // The last file of hashes is for programs, which run only on x86-64.
+    let golden = ["golden", "toy", "paxos", "components", "raft"].map(OsStr::new);
+    let programs = [("--binary", &emulated.path), ("--components", &components), ("--raft", &raft)];
+    let programs = programs.into_iter().flat_map(|(flag, path)| [OsStr::new(flag), path.as_os_str()]);
     crate::task_with(golden.into_iter().chain(programs)).inspect_err(|_| {
         eprintln!("if `cargo xtask golden` passes, the platform is the cause: do not bless these hashes");
     })
 }
 
-/// Builds the simulator and the program with the hashes of Raft for arm64, and returns scripts that start them in the emulator.
-fn build_emulated() -> TaskResult<(Binary, PathBuf)> {
+/// Builds `seedfast`, `seedfast-components` and the program with the hashes of Raft for arm64, and returns scripts that start them in the emulator.
+fn build_emulated() -> TaskResult<[PathBuf; 3]> {
     package(EMULATOR, "qemu-user", None)?;
     package(C_COMPILER, "gcc-aarch64-linux-gnu", None)?;
     package(&format!("{SYSROOT}/include/stdlib.h"), "libc6-dev-arm64-cross", None)?;
@@ -65,12 +66,16 @@ fn build_emulated() -> TaskResult<(Binary, PathBuf)> {
         "--example",
         "golden",
     ]);
+    cargo.args(["-p", "seedfast-components", "--bin", "seedfast-components"]);
     // `seedfast/contracts` would also name the example's dependency, which has that name.
     cargo.args(["--no-default-features", "--features", "contracts,example-raft/sim"]);
     shell::run(cargo.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", C_COMPILER))?;
 
-    let seedfast = Binary { path: write_script("seedfast-arm64", "seedfast")? };
-    Ok((seedfast, write_script("raft-arm64", "examples/golden")?))
+    Ok([
+        write_script("seedfast-arm64", "seedfast")?,
+        write_script("components-arm64", "seedfast-components")?,
+        write_script("raft-arm64", "examples/golden")?,
+    ])
 }
 
 fn write_script(name: &str, program: &str) -> TaskResult<PathBuf> {

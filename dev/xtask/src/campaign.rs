@@ -1,4 +1,4 @@
-//! Builds the binary `seedfast` in several flavours, and runs it for scenarios, traces and campaigns.
+//! Builds `seedfast` and programs like it in several flavours, and runs them for scenarios, traces and campaigns.
 
 use crate::{TaskError, TaskResult, cannot, failed, shell};
 use serde_json::Value;
@@ -22,34 +22,37 @@ pub(crate) const BUILD_FAST: [&str; 8] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SimulatorProgram {
     /// The arguments with which cargo selects it.
-    selection: [&'static str; 4],
+    selection: &'static [&'static str],
     /// Its file in the directory of a profile.
-    artifact: &'static str,
+    pub(crate) artifact: &'static str,
     /// The source file with its `main`.
     pub(crate) main: &'static str,
-    /// The name of its build with all mutants.
-    pub(crate) with_mutants: &'static str,
 }
 
 impl SimulatorProgram {
     /// The built-in scenarios.
     pub(crate) const SEEDFAST: Self = SimulatorProgram {
-        selection: ["-p", "seedfast", "--bin", "seedfast"],
+        selection: &["-p", "seedfast", "--bin", "seedfast"],
         artifact: "seedfast",
         main: "repro/src/main.rs",
-        with_mutants: "mutants",
+    };
+    /// The built-in scenarios, and those of single components.
+    pub(crate) const COMPONENTS: Self = SimulatorProgram {
+        // With the features of `seedfast`, both programs share the builds of their libraries.
+        selection: &["-p", "seedfast", "-p", "seedfast-components", "--bin", "seedfast-components"],
+        artifact: "seedfast-components",
+        main: "dev/components/src/main.rs",
     };
     /// The simulation of the example.
     pub(crate) const CRAQ: Self = SimulatorProgram {
-        selection: ["-p", "example-craq", "--bin", "craq"],
+        selection: &["-p", "example-craq", "--bin", "craq"],
         artifact: "craq",
         main: "examples/craq/src/main.rs",
-        with_mutants: "craq-mutants",
     };
 
     /// Returns the program that tests a source file.
     pub(crate) fn of(file: &str) -> Self {
-        if file.starts_with("examples/craq/") { Self::CRAQ } else { Self::SEEDFAST }
+        if file.starts_with("examples/craq/") { Self::CRAQ } else { Self::COMPONENTS }
     }
 }
 
@@ -114,20 +117,29 @@ impl Flavour {
     /// Copies the binary that was built last.
     fn keep(self, program: SimulatorProgram, target: &Path) -> TaskResult<Binary> {
         let profile = if self.release { "release" } else { "debug" };
-        let path =
-            target.join("xtask").join(format!("seedfast-{}{}", self.name(), std::env::consts::EXE_SUFFIX));
+        let path = target.join("xtask").join(format!(
+            "{}-{}{}",
+            program.artifact,
+            self.name(),
+            std::env::consts::EXE_SUFFIX
+        ));
         let from = target.join(profile).join(format!("{}{}", program.artifact, std::env::consts::EXE_SUFFIX));
         shell::copy(&from, &path)?;
         Ok(Binary { path })
     }
 }
 
-/// Builds a flavour of this working tree.
+/// Builds a flavour of `seedfast` from this working tree.
 pub(crate) fn build(flavour: Flavour) -> TaskResult<Binary> {
+    build_program(SimulatorProgram::SEEDFAST, flavour)
+}
+
+/// Builds a flavour of a program from this working tree.
+pub(crate) fn build_program(program: SimulatorProgram, flavour: Flavour) -> TaskResult<Binary> {
     let target = shell::target();
     if flavour == Flavour::DEBUG {
         shell::build_tests()?;
-        return flavour.keep(SimulatorProgram::SEEDFAST, &target);
+        return flavour.keep(program, &target);
     }
     if flavour == Flavour::PRODUCTION {
         // A directory of its own, so that two can be built at once. Its hashes are compared with those of the usual
@@ -141,20 +153,16 @@ pub(crate) fn build(flavour: Flavour) -> TaskResult<Binary> {
             "--config=profile.release.package.seedfast.opt-level=0",
             "--config=profile.release.package.seedfast-campaign.opt-level=0",
         ];
-        return flavour.build(
-            SimulatorProgram::SEEDFAST,
-            shell::root(),
-            &target.join("xtask").join(flavour.name()),
-            &speed,
-        );
+        return flavour.build(program, shell::root(), &target.join("xtask").join(flavour.name()), &speed);
     }
-    flavour.build(SimulatorProgram::SEEDFAST, shell::root(), &target, &[])
+    flavour.build(program, shell::root(), &target, &[])
 }
 
-/// Builds both flavours for release.
+/// Builds both flavours for release, of both programs with the built-in scenarios.
 pub(crate) fn build_release() -> TaskResult {
+    let build = |flavour| build(flavour).and_then(|_| build_program(SimulatorProgram::COMPONENTS, flavour));
     thread::scope(|scope| {
-        let other = scope.spawn(|| build(Flavour::PRODUCTION));
+        let other = scope.spawn(move || build(Flavour::PRODUCTION));
         let usual = build(Flavour::USUAL);
         other.join().expect("building does not panic").and(usual).map(drop)
     })
@@ -286,7 +294,7 @@ fn explored_failure(summary: &Value) -> TaskResult<Option<FirstFailure>> {
     let seed = found["sequence"].as_str().and_then(|name| name.parse().ok());
     match (seed, found["rule"].as_str()) {
         (Some(seed), Some(rule)) => Ok(Some(FirstFailure { seed, invariant: rule.to_owned() })),
-        _ => failed("`seedfast explore journal --json` reports a violation without its sequence and rule"),
+        _ => failed("`explore journal --json` reports a violation without its sequence and rule"),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Everything that CI runs, in order.
 
-use crate::campaign::{Flavour, build, build_release};
+use crate::campaign::{Flavour, SimulatorProgram, build, build_program, build_release};
 use crate::newcomer::{readme, tutorial};
 use crate::{TaskError, TaskResult, cannot, edges, failed, guest, javascript, shell, task, torture};
 use CiCheck::{Always, Heavy, Scaled};
@@ -54,7 +54,7 @@ const STEPS: &[CiStep] = &[
     ("compose", Heavy(crate::compose::in_ci)),
     ("raft-tutorial", Heavy(|| task("raft-tutorial"))),
     (RELEASE_BUILDS, Heavy(build_release)),
-    ("determinism", Scaled { light: || on_test_build("determinism"), full: || task("determinism") }),
+    ("determinism", Scaled { light: crate::determinism::of_test_build, full: || task("determinism") }),
     ("readme", Scaled { light: || readme::in_ci(Flavour::DEBUG), full: || readme::in_ci(Flavour::USUAL) }),
     (
         "tutorial",
@@ -267,8 +267,9 @@ fn packages() -> TaskResult {
 /// Runs seeds that are derived from the sources. Every change of the code gets new ones, and a rebase or a merge of the
 /// same code keeps them, so that CI gives the verdict that the developer saw.
 fn campaign(flavour: Flavour, count: u64) -> TaskResult {
-    let binary = build(flavour)?;
-    let build = &binary.run(&["--seeds", "0..1"])?["build"];
+    // Its mix has the components too, but only `seedfast` has the hash of the core's sources.
+    let binary = build_program(SimulatorProgram::COMPONENTS, flavour)?;
+    let build = &build(flavour)?.run(&["--seeds", "0..1"])?["build"];
     let sources = build["sources"].as_str().and_then(|hash| u64::from_str_radix(hash, 16).ok());
     let Some(sources) = sources else {
         return cannot(format!("the build names no hash of its sources: {build}"));
@@ -286,7 +287,7 @@ fn campaign(flavour: Flavour, count: u64) -> TaskResult {
     match (summary["failures"].as_u64(), summary["rerun_mismatches"].as_u64()) {
         (Some(0), Some(0)) => Ok(()),
         _ => failed(
-            "the campaign above failed; `seedfast run` with the same --seeds prints the replay command",
+            "the campaign above failed; `cargo components run` with the same --seeds prints the replay command",
         ),
     }
 }

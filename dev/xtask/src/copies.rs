@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use twox_hash::XxHash3_64;
 
 /// The directory with the changes themselves, which copies do not contain.
-const CHANGES: &str = "scenarios/mutants";
-/// The directory of this program: a member of the workspace, but not part of the binary `seedfast`.
+const CHANGES: &str = "dev/components/mutants";
+/// The directory of this program: a member of the workspace, but not part of any binary with mutants.
 const XTASK: &str = "dev/xtask";
 
 /// The text of each file in which a copy differs from the working tree, by its path.

@@ -1,7 +1,7 @@
 //! Checks that equal seeds give equal bytes, whatever the run, the number of jobs, the environment, the profile and the
 //! contracts.
 
-use crate::campaign::{Binary, Flavour, build};
+use crate::campaign::{Binary, Flavour, SimulatorProgram, build_program};
 use crate::{TaskResult, failed};
 use serde_json::Value;
 use std::path::PathBuf;
@@ -12,31 +12,53 @@ use std::thread;
 /// The fields of a campaign's summary that may differ between two machines.
 const MAY_DIFFER: [&str; 3] = ["wall_seconds", "seeds_per_second", "jobs"];
 
+/// Number of seeds of each scenario, unless `--seeds` is given.
+const SEEDS: u64 = 3;
+
+/// The programs that have all scenarios between them.
+const PROGRAMS: [SimulatorProgram; 2] = [SimulatorProgram::SEEDFAST, SimulatorProgram::COMPONENTS];
+
 #[derive(clap::Args)]
 pub(crate) struct DeterminismArgs {
     /// Seeds of each scenario
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = crate::positive())]
+    #[arg(long, value_name = "N", default_value_t = SEEDS, value_parser = crate::positive())]
     seeds: u64,
-    /// Use only this `seedfast`, and omit the comparisons with other builds
+    /// Use only this `seedfast` or `seedfast-components`, and omit the comparisons with other builds; may be repeated
     #[arg(long, value_name = "FILE")]
-    binary: Option<PathBuf>,
+    binary: Vec<PathBuf>,
+}
+
+/// Runs the task on the build of the tests alone.
+pub(crate) fn of_test_build() -> TaskResult {
+    let paths = PROGRAMS.into_iter().map(|program| Ok(build_program(program, Flavour::DEBUG)?.path));
+    run(&DeterminismArgs { seeds: SEEDS, binary: paths.collect::<TaskResult<_>>()? })
 }
 
 /// Compares a few seeds of every scenario while changing everything that must not affect a trace.
 pub(crate) fn run(args: &DeterminismArgs) -> TaskResult {
-    let seeds = args.seeds;
-    let (usual, others) = match &args.binary {
-        Some(path) => (Binary::at(path), Vec::new()),
-        None => (
-            build(Flavour::USUAL)?,
-            vec![("debug", build(Flavour::DEBUG)?), ("without contracts", build(Flavour::PRODUCTION)?)],
-        ),
-    };
-    let (scenarios, next) = (usual.scenarios()?, AtomicUsize::new(0));
+    let mut programs: Vec<_> = args.binary.iter().map(|path| (Binary::at(path), Vec::new())).collect();
+    if programs.is_empty() {
+        for program in PROGRAMS {
+            let build = |flavour| build_program(program, flavour);
+            let others =
+                vec![("debug", build(Flavour::DEBUG)?), ("without contracts", build(Flavour::PRODUCTION)?)];
+            programs.push((build(Flavour::USUAL)?, others));
+        }
+    }
+    // Each scenario is compared once, in the first program that has it.
+    let mut scenarios = Vec::new();
+    for program in &programs {
+        for name in program.0.scenarios()? {
+            if scenarios.iter().all(|(known, _)| *known != name) {
+                scenarios.push((name, program));
+            }
+        }
+    }
+    let next = AtomicUsize::new(0);
     // Most of the commands use one processor only.
     let work = || -> TaskResult {
-        while let Some(scenario) = scenarios.get(next.fetch_add(1, Ordering::Relaxed)) {
-            compare(scenario, seeds, &usual, &others)?;
+        while let Some((scenario, (usual, others))) = scenarios.get(next.fetch_add(1, Ordering::Relaxed)) {
+            compare(scenario, args.seeds, usual, others)?;
         }
         Ok(())
     };

@@ -79,6 +79,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("scenarios", "runtime-sim harness sim kv core"),
     ("replay", "campaign sim runtime boundary"),
     ("seedfast", "stamp replay scenarios init linux containers campaign harness sim core typed boundary"),
+    ("components", "scenarios campaign runtime-sim sim kv core"),
     ("conformance", "core"),
     ("testkit", "core"),
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.

@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue};
 
 const REPOSITORY: &str = "../..";
 const SOURCES: &str = "examples/craq/src";
-const MUTANTS: &str = "scenarios/mutants/craq.toml";
+const MUTANTS: &str = "dev/components/mutants/craq.toml";
 const ENABLED_MUTANT: &str = "crate::examples::CRAQ_MUTANT.load(std::sync::atomic::Ordering::Relaxed)";
 
 pub fn write_module() {

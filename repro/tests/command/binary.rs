@@ -179,11 +179,7 @@ fn signals_end_process_1() {
         return seedfast_testkit::skip::leave_out("`unshare` may not create a PID namespace");
     }
     let scratch = Scratch::new("binary-process-1");
-    for (arguments, signal, code) in [
-        ("run toy --for 90s", "TERM", 143),
-        ("run toy --for 90s", "INT", 130),
-        ("explore journal --for 90s", "TERM", 143),
-    ] {
+    for (arguments, signal, code) in [("run toy --for 90s", "TERM", 143), ("run toy --for 90s", "INT", 130)] {
         let mut command = Command::new("unshare");
         command.args(namespace).arg(env!("CARGO_BIN_EXE_seedfast")).args(arguments.split(' '));
         command.current_dir(scratch.path()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -81,7 +81,6 @@ fn bounds_that_cover_nothing_are_refused() {
         ("explore toy --from 0s --until 1ns --deviations loss", "no place for a deviation"),
         ("explore toy --for 1ns", "before the schedules were counted"),
         ("explore plan-panics", "it panicked when it drew its plan"),
-        ("explore --images 0 journal", "0 images test nothing"),
     ] {
         command(line, &[]).exits(2).notes(why);
     }

@@ -162,7 +162,7 @@ fn each_help_fits_a_terminal_and_has_a_valid_example() {
     let run = |line: &str| in_directory(&scratch, line.trim()).exits(0).out;
     let manual = run("help --man");
     let commands = Vec::from_iter(manual.lines().filter_map(|line| line.strip_prefix(".SS ")));
-    assert!(commands.contains(&"explore journal"), "{manual}");
+    assert!(commands.contains(&"schema"), "{manual}");
     for command in commands.into_iter().chain([""]) {
         let help = run(&format!("help {command}"));
         assert_eq!(help, run(&format!("{command} --help")));

@@ -28,6 +28,7 @@ pub(crate) use forward_queries_to;
 
 /// Implements the methods of `ChunkedMachine` for time, settings and snapshots, by those of the machine in the field `$inner`.
 /// While the cell `$is_outdated` is set, the machine also asks for slots that let time pass.
+#[macro_export]
 macro_rules! forward_state_to {
     ($inner:ident $(, $is_outdated:ident)?) => {
         fn advance(&mut self, time: seedfast_core::WallTime) {
@@ -119,4 +120,3 @@ macro_rules! forward_state_to {
         }
     };
 }
-pub(crate) use forward_state_to;

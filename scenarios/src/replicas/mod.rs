@@ -17,4 +17,4 @@ pub mod stray;
 pub mod traffic;
 pub mod unobserved;
 
-pub(crate) use forwarding::{forward_queries_to, forward_state_to};
+pub(crate) use forwarding::forward_queries_to;

@@ -166,7 +166,7 @@ impl OldStore {
 }
 
 /// Returns the first version whose log may contain a command. The store's own `version_of` is under test.
-pub(crate) fn first_version_with(command: &[u8]) -> u8 {
+pub fn first_version_with(command: &[u8]) -> u8 {
     use Condition::{IfDigestEqual, IfDigestNotEqual, IfNotEqual};
     match Command::decode(command) {
         Ok(Command::Transaction { commands, .. }) => {
@@ -208,7 +208,7 @@ impl ChunkedMachine for OldStore {
         self.store.growth(command)
     }
 
-    super::forward_state_to!(store);
+    crate::forward_state_to!(store);
 }
 
 #[cfg(test)]

@@ -46,5 +46,5 @@ impl ChunkedMachine for SizelessStore {
         self.store.found_damage()
     }
 
-    super::forward_state_to!(store);
+    crate::forward_state_to!(store);
 }

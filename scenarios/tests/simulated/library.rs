@@ -6,7 +6,6 @@ use seedfast_scenarios::full_stack::{CONNECTIONS, FULL_STACK};
 use seedfast_scenarios::library::{
     ALL, EVERYTHING, FULL_DISK, NO_GOOD_COPY, PARTIAL_FAILURE, RDMA, RECONFIGURATION, SNAPSHOTS, STANDARD,
 };
-use seedfast_scenarios::transport::TRANSPORT;
 use seedfast_sim::{NoTrace, Plan, Scenario, World};
 
 #[test]
@@ -150,7 +149,6 @@ fn plans_that_found_bugs_pass() {
         (&FULL_DISK, 29_934_000_213_285, include_str!("../plans/full-disk-29934000213285.json")),
         (&FULL_STACK, 12_767_949_576_766, include_str!("../plans/full-stack-12767949576766.json")),
         (&CONNECTIONS, 104_496_612_660_123, include_str!("../plans/connections-104496612660123.json")),
-        (&TRANSPORT, 56_986_460_064_104, include_str!("../plans/transport-56986460064104.json")),
         (&RDMA, 76_102_004_054, include_str!("../plans/rdma-76102004054.json")),
         (&RDMA, 76_102_004_054, include_str!("../plans/rdma-76102004054-restarts.json")),
         (&NO_GOOD_COPY, 6_974_865_239_428, include_str!("../plans/no-good-copy-6974865239428.json")),

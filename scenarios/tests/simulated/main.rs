@@ -2,9 +2,9 @@
 
 mod bounds;
 mod common;
-mod components;
 mod costs;
 mod faults;
+mod full_stack;
 mod library;
 mod pairs;
 mod poison;

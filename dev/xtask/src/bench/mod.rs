@@ -66,7 +66,7 @@ const BENCHES: [(&str, BenchKind); 18] = [
     ("world", BenchKind::Example("seedfast-sim", "raw")),
     ("core", BenchKind::Example("seedfast-core", "throughput")),
     ("standard", BenchKind::Example("seedfast-scenarios", "standard")),
-    ("journal", BenchKind::Example("seedfast-scenarios", "journal")),
+    ("journal", BenchKind::Example("seedfast-components", "journal")),
     ("histories", BenchKind::Example("seedfast-harness", "histories")),
     (ALLOCATIONS, BenchKind::Example("seedfast-server", "allocations")),
     ("kv", BenchKind::Service),

@@ -1,19 +1,21 @@
 //! Golden hashes: XXH3-128 of the traces of 100 seeds over all scenarios, so that no commit changes them unnoticed.
 //!
 //! The hashes of the toy protocol pin the simulator and its interface to processes, so they never change. Those of
-//! Paxos, of the example Raft and of the [`programs`] may change in a commit that gives the reason.
+//! Paxos and its components, of the example Raft and of the [`programs`] may change in a commit that gives the reason.
 
 mod programs;
 
-use crate::campaign::{Binary, Flavour, build};
+use crate::campaign::{Binary, Flavour, SimulatorProgram, build, build_program};
 use crate::{TaskResult, failed, lines, shell};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use twox_hash::XxHash3_128;
 
 /// The files in `dev/xtask/golden/`, without their extension.
-const FILES: [&str; 4] = ["toy", "paxos", "raft", "programs"];
-/// Total number of seeds of the scenarios that are not toys.
+const FILES: [&str; 5] = ["toy", "paxos", "components", "raft", "programs"];
+/// Total number of seeds of the built-in scenarios that are not toys.
 const SEEDS: usize = 100;
+/// Number of seeds of each scenario of a single component.
+const COMPONENT_SEEDS: usize = 4;
 /// Number of seeds of each toy scenario.
 const TOY_SEEDS: usize = 20;
 
@@ -28,6 +30,9 @@ pub(crate) struct GoldenArgs {
     /// Use this `seedfast` instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
+    /// Use this `seedfast-components` instead of building one
+    #[arg(long, value_name = "FILE")]
+    components: Option<PathBuf>,
     /// Use this build of `examples/raft/examples/golden.rs` instead of building one
     #[arg(long, value_name = "FILE")]
     raft: Option<PathBuf>,
@@ -51,6 +56,7 @@ pub(crate) fn run(args: &GoldenArgs) -> TaskResult {
         let (top, table) = match name {
             "toy" => (TOY_TOP, table(&binary, &toys, TOY_SEEDS)?),
             "paxos" => (PAXOS_TOP, table(&binary, &others, SEEDS.div_ceil(others.len().max(1)))?),
+            "components" => (PAXOS_TOP, components_table(args.components.as_deref(), &binary)?),
             "raft" => (RAFT_TOP, raft_table(args.raft.clone())?),
             _ => (PROGRAMS_TOP, programs::table(&binary)?),
         };
@@ -104,6 +110,18 @@ fn table(binary: &Binary, scenarios: &[String], each: usize) -> TaskResult<HashL
         }
     }
     Ok(table)
+}
+
+/// Returns the hashes of the scenarios that `seedfast-components` has beyond those of `seedfast`.
+fn components_table(program: Option<&Path>, seedfast: &Binary) -> TaskResult<HashLines> {
+    let program = match program {
+        Some(path) => Binary::at(path),
+        None => build_program(SimulatorProgram::COMPONENTS, Flavour::DEBUG)?,
+    };
+    let built_in = seedfast.scenarios()?;
+    let mut scenarios = program.scenarios()?;
+    scenarios.retain(|name| !built_in.contains(name));
+    table(&program, &scenarios, COMPONENT_SEEDS)
 }
 
 /// The program finds its seeds itself, so a new kind of seed needs no change here.

@@ -34,7 +34,7 @@ pub mod mutant {
 }
 ";
 
-/// A `seedfast` binary, and the mutant that it runs with.
+/// A binary, and the mutant that it runs with.
 pub(super) struct MutantBinary {
     pub(super) path: PathBuf,
     enabled: Option<String>,
@@ -82,7 +82,12 @@ impl MutantBuilder {
             let built = built.map_err(|why| TaskError::Cannot(format!("{}: {why}", mutant.id)))?;
             return Ok(MutantBinary { path: built.path, enabled: None, has_contracts });
         }
-        match self.copies.build(program.with_mutants, program, Flavour::USUAL, &self.planted) {
+        match self.copies.build(
+            &format!("{}-mutants", program.artifact),
+            program,
+            Flavour::USUAL,
+            &self.planted,
+        ) {
             Ok(built) => Ok(MutantBinary {
                 path: built.path,
                 enabled: mutant.map(|mutant| mutant.id.clone()),
@@ -141,7 +146,7 @@ pub(super) fn plant(all: &[Mutant]) -> TaskResult<ChangedFiles> {
     }
     if !wrong.is_empty() {
         return cannot(format!(
-            "these mutants do not match the code; update them in scenarios/mutants:{wrong}"
+            "these mutants do not match the code; update them in dev/components/mutants:{wrong}"
         ));
     }
     add_switch(&shared, &mut files)?;
@@ -174,7 +179,7 @@ fn add_switch(shared: &[&Mutant], files: &mut ChangedFiles) -> TaskResult {
         let text = files.remove(library).map_or_else(|| read(library), Ok)?;
         files.insert(library.to_owned(), text + addition);
     }
-    let programs = [SimulatorProgram::SEEDFAST, SimulatorProgram::CRAQ];
+    let programs = [SimulatorProgram::COMPONENTS, SimulatorProgram::CRAQ];
     programs.iter().try_for_each(|program| set_switch(program.main, shared, files))
 }
 

@@ -1,4 +1,4 @@
-//! `cargo xtask harmless`: checks that no judge objects to the retunings in `scenarios/harmless.toml`.
+//! `cargo xtask harmless`: checks that no judge objects to the retunings in `dev/components/harmless.toml`.
 
 use super::list::{self, HARMLESS};
 use super::search::{MutantResult, MutantSearch};

@@ -1,4 +1,4 @@
-//! The list of mutants: `scenarios/mutants/*.toml`, written by hand (the parent module has an example).
+//! The list of mutants: `dev/components/mutants/*.toml`, written by hand (the parent module has an example).
 
 use crate::campaign::SimulatorProgram;
 use crate::{TaskError, TaskResult, cannot, lines, shell};
@@ -141,8 +141,8 @@ pub(crate) fn read_file(path: &Path) -> TaskResult<Vec<Mutant>> {
 
 /// Every harmless change and every mutant, in the order of the files and of their lines.
 pub(crate) fn read() -> TaskResult<Vec<Mutant>> {
-    let mut all = read_file(&shell::root().join(format!("scenarios/{HARMLESS}.toml")))?;
-    for path in lines::files(&shell::root().join("scenarios/mutants"), "toml") {
+    let mut all = read_file(&shell::root().join(format!("dev/components/{HARMLESS}.toml")))?;
+    for path in lines::files(&shell::root().join("dev/components/mutants"), "toml") {
         all.extend(read_file(&path)?);
     }
     let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
@@ -152,7 +152,7 @@ pub(crate) fn read() -> TaskResult<Vec<Mutant>> {
     if let Some(twice) = all.iter().flat_map(Mutant::bugs).find(|bug| !names.insert(bug.name)) {
         return cannot(format!("two planted bugs are called `{}`; give one `expect` a `name`", twice.name));
     }
-    if all.is_empty() { cannot("scenarios/mutants contains no mutant") } else { Ok(all) }
+    if all.is_empty() { cannot("dev/components/mutants contains no mutant") } else { Ok(all) }
 }
 
 /// Selects the mutants with one of these ids, lists, sources or names of planted bugs, or all bugs if `names` is empty.
@@ -164,7 +164,7 @@ pub(crate) fn choose(all: &[Mutant], names: &[String]) -> TaskResult<Vec<Mutant>
             || mutant.bugs().any(|bug| bug.name == name) && all.iter().all(|other| other.id != *name)
     };
     if let Some(unknown) = names.iter().find(|name| !all.iter().any(|mutant| is_called(mutant, name))) {
-        return cannot(format!("scenarios/mutants has no mutant `{unknown}`"));
+        return cannot(format!("dev/components/mutants has no mutant `{unknown}`"));
     }
     let wanted = |mutant: &&Mutant| {
         names.is_empty() && mutant.list != HARMLESS || names.iter().any(|name| is_called(mutant, name))

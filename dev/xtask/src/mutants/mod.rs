@@ -1,10 +1,10 @@
 //! Mutation testing of campaigns: finds out which small bugs in production code the campaigns miss.
 //!
-//! The lists in `scenarios/mutants/` (`list.rs`) are planted and built once (`builder.rs`), and one search (`search.rs`)
+//! The lists in `dev/components/mutants/` (`list.rs`) are planted and built once (`builder.rs`), and one search (`search.rs`)
 //! serves all tasks: `mutants` scores the default mix, `bugs` checks the mutants that have an `expect`, and `harmless`
 //! the changes that no judge may object to. Results are cached, so that an interrupted search continues where it stopped.
 //!
-//! A *mutant* is a small realistic bug, written as an edit of the source in `scenarios/mutants/*.toml`. A *planted bug*
+//! A *mutant* is a small realistic bug, written as an edit of the source in `dev/components/mutants/*.toml`. A *planted bug*
 //! is a mutant with an `expect`, which names the invariants that have to detect it. A judge is trusted only after it
 //! has detected one.
 //!
@@ -17,7 +17,9 @@
 //!
 //! # Method
 //!
-//! All mutants share one build, in which `SEEDFAST_MUTANT=ID` enables one. A mutant is caught by any failure that the
+//! The default mix is that of `dev/components/`: the built-in scenarios, and those of single components.
+//!
+//! All mutants share one build of that program, in which `SEEDFAST_MUTANT=ID` enables one. A mutant is caught by any failure that the
 //! original does not have on the same seed, including a hang, nondeterminism or more than 6 GiB of memory. Contracts
 //! and early judges such as the audit (`docs/internals/paxos.md`) would hide the oracles, so a run with contracts off
 //! disables both (`SEEDFAST_ONLY_ORACLES`).
@@ -46,7 +48,7 @@
 //!
 //! # Harmless changes
 //!
-//! A judge that objects to every change would catch every mutant. So the retunings in `scenarios/harmless.toml` have to
+//! A judge that objects to every change would catch every mutant. So the retunings in `dev/components/harmless.toml` have to
 //! alter a trace and still pass.
 //!
 //! # Random samples
@@ -147,7 +149,7 @@ pub(crate) fn run(args: &MutantsArgs) -> TaskResult {
     if let Some(ranges) = args.ranges {
         return medians(&chosen, &mut search, args.seeds, ranges);
     }
-    let program = chosen.last().map_or(SimulatorProgram::SEEDFAST, Mutant::program);
+    let program = chosen.last().map_or(SimulatorProgram::COMPONENTS, Mutant::program);
     let binary = search.builder.binary(program, None, Flavour::USUAL)?;
     eprintln!("to run a single mutant: {}=ID {} run", builder::SWITCH, shell::name(&binary.path));
     let mut results = Vec::new();

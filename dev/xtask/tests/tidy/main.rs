@@ -153,7 +153,7 @@ fn processes_are_described_in_technical_terms() {
 
 /// Returns the doc comments of the files that define the commands of `seedfast`, from which clap makes the help.
 fn help_of_the_simulator() -> Vec<(String, String)> {
-    let crates = ["crates/campaign/src/", "repro/src/", "crates/help/src/"];
+    let crates = ["crates/campaign/src/", "repro/src/", "crates/help/src/", "dev/components/src/"];
     let mut sources = files(|name| crates.iter().any(|folder| name.starts_with(folder)));
     sources.retain(|(_, text)| text.contains("#[arg(") || text.contains("#[command("));
     for (_, text) in &mut sources {
@@ -341,6 +341,7 @@ fn invariants_are_numbered_once_in_one_table() {
             "crates/kv/",
             "crates/harness/",
             "scenarios/",
+            "dev/components/",
             "dev/spec/",
         ]
         .iter()

@@ -1,6 +1,7 @@
 //! Stored bundles and regressions keep the verdicts and the traces that `dev/fixtures/pins.txt` gives them.
 
-use crate::fakes::read_text;
+use crate::binary::{ended, seedfast};
+use crate::fakes::{Scratch, read_text, seedfast_over};
 use seedfast::bundle::Bundle;
 use seedfast_testkit::fixtures::{Fixture, releases};
 use seedfast_testkit::pins::{Pin, assert_pinned, assert_rows_of_releases};
@@ -47,6 +48,12 @@ fn is_of_cluster_file((_, text): &StoredBundle) -> bool {
     parse(text).scenario.contains(".toml")
 }
 
+/// The tests in `dev/components/` run the bundles of the other scenarios.
+fn is_built_in((_, text): &StoredBundle) -> bool {
+    let name = parse(text).scenario;
+    seedfast_scenarios::all().iter().any(|scenario| scenario.name() == name)
+}
+
 /// Runs each bundle to its end. Many releases have stored the same plan, which is run only once.
 fn assert_all_pinned(bundles: &[StoredBundle], run: impl Fn(&str) -> Pin) {
     let mut runs = BTreeMap::new();
@@ -71,7 +78,7 @@ fn the_rows_of_the_releases_are_the_files_that_are_run() {
 fn bundles_of_built_in_scenarios_keep_their_verdicts_and_traces() {
     let mut bundles: Vec<_> = releases().iter().flat_map(bundles_of_campaigns).collect();
     bundles.retain(|bundle| !is_of_cluster_file(bundle));
-    bundles.extend(releases().iter().flat_map(bundles_of_scenarios));
+    bundles.extend(releases().iter().flat_map(bundles_of_scenarios).filter(is_built_in));
     let of_tests = [
         "bundle-format-3.repro",
         "explored/toy-double-vote-schedule-14.repro",
@@ -88,6 +95,32 @@ fn bundles_of_built_in_scenarios_keep_their_verdicts_and_traces() {
             trace_hash: Some(format!("{:032x}", outcome.trace_hash)),
         }
     });
+}
+
+#[test]
+fn the_replay_of_a_component_names_the_program_that_has_it() {
+    let scratch = Scratch::new("pinned-component");
+    let replay = |operands: &[&str]| {
+        ended(seedfast(&[&["replay"], operands].concat()).current_dir(scratch.path()).output()).exits(2)
+    };
+    let path = std::fs::canonicalize(scratch.path()).expect("it exists").join("stored.repro");
+    let command = format!("write: cargo components replay {}\n", path.display());
+    let mut bundles: Vec<_> = releases().iter().flat_map(bundles_of_scenarios).collect();
+    bundles.retain(|bundle| !is_built_in(bundle));
+    assert!(bundles.len() >= 34);
+    let case = "seedfast explore journal, format 1\n";
+    for text in bundles.iter().map(|(_, text)| text.as_str()).chain([case]) {
+        scratch.put("stored.repro", text);
+        replay(&["stored.repro"]).notes(&command);
+    }
+    replay(&["journal", "7"]).notes("write: cargo components replay journal 7\n");
+
+    // A user's scenario may have the same name.
+    scratch.put("stored.repro", bundles[0].1.replace("program = \"seedfast\"", "program = \"mine\""));
+    replay(&["stored.repro"]).notes("there is no scenario");
+    seedfast_over(&seedfast_scenarios::all(), &["replay", "store", "7"])
+        .exits(2)
+        .notes("there is no scenario");
 }
 
 #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]

@@ -86,7 +86,7 @@ impl CommandScope<'_> {
     }
 
     /// Draws a comparison, or a transaction with several among other commands.
-    pub(crate) fn comparing(&self, random: &mut Random, fresh: u64) -> DrawnCommand {
+    pub fn comparing(&self, random: &mut Random, fresh: u64) -> DrawnCommand {
         // With few keys and values, comparisons hold about as often as they fail.
         let few = CommandScope { keys: self.keys.min(3), ..*self };
         if random.below(2) == 0 {
@@ -131,7 +131,7 @@ impl CommandScope<'_> {
     }
 
     /// Draws a command that lists keys or, if `may_flush`, removes them all. Some are inside a transaction.
-    pub(crate) fn on_all_keys(&self, random: &mut Random, fresh: u64, may_flush: bool) -> DrawnCommand {
+    pub fn on_all_keys(&self, random: &mut Random, fresh: u64, may_flush: bool) -> DrawnCommand {
         let pattern = match random.below(5) {
             0 => format!("{}?", self.prefix),
             1 => format!("*{}*", random.below(10)),
@@ -177,7 +177,7 @@ impl CommandScope<'_> {
     }
 
     /// Draws a short command that is not a transaction.
-    pub(crate) fn small(&self, random: &mut Random, fresh: u64) -> DrawnCommand {
+    pub fn small(&self, random: &mut Random, fresh: u64) -> DrawnCommand {
         let value = Decimal::new(fresh as i64);
         let value = value.as_bytes();
         let (text, number, list) = (self.key(random, 0), self.key(random, 1), self.key(random, 2));

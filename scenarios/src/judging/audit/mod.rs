@@ -81,7 +81,7 @@ const PATIENCE: u64 = 16;
 
 /// Returns the verdict that a rule is violated. Campaigns group failures by the name at the end of the sentence.
 #[cold]
-pub(crate) fn broken_rule(invariant: &str, name: &str, what: String) -> Verdict {
+pub fn broken_rule(invariant: &str, name: &str, what: String) -> Verdict {
     broken(invariant, what + " [rule " + name + "]")
 }
 

@@ -35,7 +35,7 @@ pub mod lag;
 pub mod leases;
 pub mod liveness;
 pub mod majority;
-pub(crate) mod model;
+pub mod model;
 pub mod one_value;
 pub mod ownership;
 pub mod phase_one;
@@ -53,7 +53,7 @@ mod stranded;
 mod table;
 #[cfg(test)]
 pub(crate) mod testing;
-pub(crate) mod transactions;
+pub mod transactions;
 pub mod transfers;
 pub mod validity;
 pub mod voting;
@@ -77,6 +77,6 @@ pub trait Oracle {
 
 /// Returns the verdict that `invariant` is violated.
 #[cold]
-pub(crate) fn broken(invariant: &str, what: String) -> Verdict {
+pub fn broken(invariant: &str, what: String) -> Verdict {
     Err(Violation { invariant: invariant.into(), what })
 }

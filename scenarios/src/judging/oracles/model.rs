@@ -25,10 +25,10 @@ enum ModelValue {
 
 /// All keys and their values.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct StoreModel {
+pub struct StoreModel {
     values: BTreeMap<Vec<u8>, ModelValue>,
     /// The number of changes so far. `changed` holds, for each key that was ever set, the number of its last change.
-    pub(crate) revision: u64,
+    pub revision: u64,
     changed: BTreeMap<Vec<u8>, u64>,
     /// The number of the last change that removed a key.
     last_removal: u64,
@@ -101,7 +101,7 @@ impl StoreModel {
     ///
     /// # Errors
     /// The correct reply, if `reply` differs from it.
-    pub(crate) fn execute(&mut self, command: &[u8], reply: &[u8]) -> Result<(), Vec<u8>> {
+    pub fn execute(&mut self, command: &[u8], reply: &[u8]) -> Result<(), Vec<u8>> {
         let Ok(command) = Command::decode(command) else { return Ok(()) };
         if REFUSED.contains(&reply) {
             return Ok(());
@@ -178,7 +178,7 @@ impl StoreModel {
     }
 
     /// Begins a slot that states no elapsed time.
-    pub(crate) fn advance(&mut self, time: WallTime) {
+    pub fn advance(&mut self, time: WallTime) {
         self.expire(time, ModelClocks { steady: time.0, wall: None });
     }
 
@@ -215,7 +215,7 @@ impl StoreModel {
 
     /// Whether a read that was sent at `time` must not be served from this state, because it would show a key that has
     /// expired by then, or more time to live than is left.
-    pub(crate) fn is_stale(&self, time: WallTime, read: &[u8]) -> bool {
+    pub fn is_stale(&self, time: WallTime, read: &[u8]) -> bool {
         let now = self.clocks.at(time);
         let has_expired =
             |key: &[u8]| self.deadlines.get(key).is_some_and(|deadline| now.has_passed(*deadline));
@@ -244,7 +244,7 @@ impl StoreModel {
     }
 
     /// The times at which keys expire.
-    pub(crate) fn expiries(&self) -> impl Iterator<Item = WallTime> {
+    pub fn expiries(&self) -> impl Iterator<Item = WallTime> {
         let expiries = self.deadlines.values().filter_map(|deadline| self.clocks.expiry(*deadline));
         expiries.collect::<BTreeSet<_>>().into_iter()
     }
@@ -288,7 +288,7 @@ impl StoreModel {
 
     /// The size of all entries in a snapshot: for each entry its key, its value and 17 bytes, and 4 bytes for each
     /// element of a list and 8 for a deadline.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         let size = |value: &ModelValue| match value {
             ModelValue::Text(text) => text.len(),
             ModelValue::List(list) => list.iter().map(|item| item.len() + 4).sum(),

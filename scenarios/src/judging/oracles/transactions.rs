@@ -8,13 +8,7 @@ use seedfast_kv::{Command, Error, Reply, Store};
 const FULL: Reply<'_> = Reply::Error(Error::Full);
 
 /// Judges the reply that `store` has just given under `version`. Expired keys in a `backlog` may count for its size.
-pub(crate) fn judge_space(
-    store: &Store,
-    version: u8,
-    backlog: usize,
-    command: &[u8],
-    reply: &[u8],
-) -> Verdict {
+pub fn judge_space(store: &Store, version: u8, backlog: usize, command: &[u8], reply: &[u8]) -> Verdict {
     let Ok(command @ Command::Transaction { commands, .. }) = Command::decode(command) else { return Ok(()) };
     let is_refused_write = |(reply, part): (&Reply<'_>, &[u8])| {
         matches!(reply, Reply::Error(Error::Full | Error::TooLarge))

@@ -38,7 +38,7 @@ pub(super) fn three_operations() -> ExplorationScope {
     let mut scope = of_plan(sketch.plan());
     // Until the first pre-vote, the client only polls for a leader.
     (scope.window.start, scope.ends_when_idle) = (79 * MILLI, true);
-    // These records fit into a sector. `explore journal` tears longer ones in every way.
+    // These records fit into a sector. `cargo components explore journal` tears longer ones in every way.
     scope.kinds.retain(|kind| *kind != DeviationKind::Tear);
     scope
 }
