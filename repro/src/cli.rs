@@ -8,7 +8,7 @@
 //! }
 //! ```
 
-use crate::{components, new, recording};
+use crate::{components, recording};
 use clap::Subcommand;
 use seedfast_campaign::cli::{self, Extension};
 use seedfast_campaign::options::{ReplayArgs, Show};
@@ -28,7 +28,7 @@ const SCHEMA: &str = include_str!("cluster.schema.json");
 enum CoreCommand {
     /// Write a crate with a small protocol, its tests and a workflow for CI
     #[command(display_order = 0)]
-    New(new::NewCrateArgs),
+    New(seedfast_new::NewCrateArgs),
     /// Write a first cluster file for a project's tests, try it, and report what it still needs
     #[command(
         display_order = 0,
@@ -60,7 +60,11 @@ impl Extension for CoreCommand {
 
     fn run(self, console: &mut Console<'_>) -> Result<u8, UserError> {
         match self {
-            CoreCommand::New(options) => new::run(&options, console),
+            CoreCommand::New(options) => {
+                let commit = Some(env!("SEEDFAST_COMMIT")).filter(|commit| *commit != "unknown");
+                let written = seedfast_new::write_crate(&options, commit);
+                console.print(&written.map_err(|error| UserError::new(error.to_string()))?).map(|()| 0)
+            }
             CoreCommand::Schema => console.print_json(SCHEMA).map(|()| 0),
             #[cfg(all(
                 feature = "executables",

@@ -78,7 +78,9 @@ const OTHERS: &[(&str, &str)] = &[
     ("runtime-sim", "sim runtime boundary"),
     ("scenarios", "runtime-sim harness sim kv core"),
     ("replay", "campaign sim runtime boundary"),
-    ("seedfast", "stamp replay scenarios init linux containers campaign harness sim core typed boundary"),
+    ("seedfast", "stamp new replay scenarios init linux containers campaign harness sim core typed boundary"),
+    // A newcomer builds it first, and must not wait for any of our libraries.
+    ("new", ""),
     ("components", "scenarios campaign runtime-sim sim kv core"),
     ("conformance", "core"),
     ("testkit", "core"),
@@ -272,7 +274,7 @@ mod tests {
         wrong.get_mut("harness").unwrap().push("core".into());
         assert!(check(&wrong).is_err());
         let mut unknown = workspace();
-        unknown.insert("seedfast-new".into(), vec![]);
+        unknown.insert("unlisted".into(), vec![]);
         assert!(check(&unknown).is_err());
     }
 

@@ -27,7 +27,7 @@ pub(crate) fn run() -> TaskResult {
             actionlint.arg(file);
         }
     }
-    let template = |name: &str| shell::read(&shell::root().join("repro/template").join(name));
+    let template = |name: &str| shell::read(&shell::root().join("crates/new/template").join(name));
     let file = shell::target().join("xtask/workflows/template.yml");
     shell::write(&file, template("simulation.yml")?.replace("      # @FETCH@\n", &template("fetch.yml")?))?;
     actionlint.arg(file);

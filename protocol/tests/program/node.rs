@@ -19,7 +19,7 @@ mod pinger;
 mod streamer;
 mod surveyor;
 mod tally;
-#[path = "../../../repro/template/src/node.rs"]
+#[path = "../../../crates/new/template/src/node.rs"]
 mod template;
 mod watcher;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 
-const MANIFEST: &str = include_str!("../../../repro/template/Cargo.toml.in");
+const MANIFEST: &str = include_str!("../../../crates/new/template/Cargo.toml.in");
 /// Every sort of std drops this guard, and the symbol of that drop names the type of the items.
 const SORT_GUARD: &str = "core::slice::sort::shared::smallsort::CopyOnDrop<";
 

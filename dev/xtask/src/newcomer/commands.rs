@@ -8,6 +8,8 @@ use crate::{TaskResult, failed};
 pub(crate) const MAIN_JOB: &str = "cargo sim run";
 /// The README's command that runs the tests.
 pub(crate) const TESTS: &str = "cargo test --workspace";
+/// The alias that writes a crate.
+pub(super) const NEW_CRATE: &str = "cargo new-protocol";
 
 /// A span of code is a command if one of these is followed by an argument.
 const PROGRAMS: [&str; 6] = ["cargo", "git", "redis-cli", "rustup", "seedfast", "seedfast-kv"];
@@ -17,6 +19,8 @@ const PROGRAMS: [&str; 6] = ["cargo", "git", "redis-cli", "rustup", "seedfast", 
 pub(super) enum CommandCheck {
     /// It runs in the checkout, and must reach this verdict.
     Campaign(ExpectedVerdict),
+    /// It runs in the checkout, and must write a crate that cargo accepts.
+    NewCrate,
     /// This task runs it.
     CoveredBy(&'static str),
 }
@@ -69,8 +73,8 @@ fn check(line: &str) -> Option<CommandCheck> {
         "cargo sim run toy-double-vote" => CommandCheck::Campaign(ExpectedVerdict::BROKEN),
         TESTS | "cargo xtask book" => CommandCheck::CoveredBy("cargo xtask ci"),
         "seedfast init" | "seedfast explore cluster.toml" => CommandCheck::CoveredBy("cargo xtask tutorial"),
+        "cargo new-protocol NAME --in .." => CommandCheck::NewCrate,
         // A test finds these lines in that tutorial.
-        "seedfast new NAME" => CommandCheck::CoveredBy("cargo xtask raft-tutorial"),
         _ if line.starts_with("cargo run -q -- ") => CommandCheck::CoveredBy("cargo xtask raft-tutorial"),
         _ if line.starts_with("cargo install ") && !needs_shell => INSTALLATION,
         _ => return None,

@@ -4,8 +4,9 @@
 //! they are taken from the output, as a reader does. The crate then runs the commands of the manual's workflow for CI.
 //! The guide to specifications is followed in the same way, in a second crate that shares the build.
 
+use super::commands::NEW_CRATE;
 use super::tutorial::changed;
-use super::{ExpectedVerdict, empty_directory, labelled, markdown, transcript};
+use super::{ExpectedVerdict, empty_directory, labelled, markdown, transcript, typed};
 use crate::campaign::{Flavour, build};
 use crate::{TaskError, TaskResult, failed, shell};
 use seedfast_server::launcher::{ChildProcess, PATIENCE, POLL_INTERVAL, poll, signal};
@@ -71,15 +72,23 @@ fn follow_page(
     patches: Option<&Path>,
 ) -> TaskResult<ReaderShell> {
     let mut reader = ReaderShell { directory: place.join(name), printed: String::new(), job: None };
-    let creation = format!("seedfast new {name} && cd {name}\n");
+    let with_program = format!("seedfast new {name} && cd {name}\n");
+    let with_alias = format!("{NEW_CRATE} {name} --in .. && cd ../{name}\n");
     let page = shell::read(&shell::root().join(path))?;
     let mut parts = page.split(NEEDS_JAVA).next().unwrap_or_default().split("```");
     while let (Some(prose), Some(fenced)) = (parts.next(), parts.next()) {
         let (language, block) = fenced.split_once('\n').unwrap_or_default();
         let source = || between(prose, "`src/", "`").map(|file| place.join(name).join("src").join(file));
         match language {
-            "sh" if let Some(rest) = block.strip_prefix(&creation) => {
-                shell::run(shell::command(binary).args(["new", name, "--in"]).arg(place))?;
+            "sh" if let Some(rest) =
+                block.strip_prefix(&with_program).or(block.strip_prefix(&with_alias)) =>
+            {
+                // A user of packages has no checkout, and so no alias.
+                if block.starts_with(&with_alias) && patches.is_none() {
+                    shell::run(typed(NEW_CRATE, shell::root()).args([name, "--in"]).arg(place))?;
+                } else {
+                    shell::run(shell::command(binary).args(["new", name, "--in"]).arg(place))?;
+                }
                 if let Some(patches) = patches {
                     reader.use_packages(patches)?;
                 }

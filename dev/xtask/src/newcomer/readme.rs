@@ -26,6 +26,8 @@ enum ReadmePart {
     Service,
     /// The commands that run the simulator
     Campaigns,
+    /// The command that writes a crate for a protocol
+    New,
     /// The three real replicas of docs/operating/tutorial.md
     Local,
 }
@@ -38,7 +40,7 @@ pub(crate) fn text() -> TaskResult<String> {
 /// Checks the README as a step of CI, which has built this flavour of the simulator, and the server only for tests.
 pub(crate) fn in_ci(flavour: Flavour) -> TaskResult {
     let for_tests = build(Flavour::DEBUG)?.path;
-    let mut parts = vec![ReadmePart::Service, ReadmePart::Campaigns];
+    let mut parts = vec![ReadmePart::Service, ReadmePart::Campaigns, ReadmePart::New];
     match replicas::prepare() {
         Ok(()) => parts.push(ReadmePart::Local),
         Err(why) => ci::leave_out(format!("the tutorial of the replicated core: {why}")),
@@ -60,7 +62,8 @@ pub(crate) fn run(args: &ReadmeArgs) -> TaskResult {
             CommandCheck::Campaign(verdict) if is_wanted(ReadmePart::Campaigns) => {
                 check_campaign(line, *verdict, args.binary.as_deref())?;
             }
-            CommandCheck::Campaign(_) => {}
+            CommandCheck::NewCrate if is_wanted(ReadmePart::New) => check_new_crate()?,
+            CommandCheck::Campaign(_) | CommandCheck::NewCrate => {}
             CommandCheck::CoveredBy(task) => println!("`{line}` is left to `{task}`"),
         }
     }
@@ -87,6 +90,14 @@ fn check_campaign(line: &str, verdict: ExpectedVerdict, binary: Option<&Path>) -
         command.args(["--seeds", "10"]);
     }
     verdict.of(&mut command).map(drop)
+}
+
+/// Runs the alias for a temporary directory instead of `..`, which is not ours.
+fn check_new_crate() -> TaskResult {
+    let place = empty_directory("new")?;
+    shell::run(typed(commands::NEW_CRATE, shell::root()).args(["store", "--in"]).arg(place.path()))?;
+    shell::text(&mut typed("cargo metadata --no-deps --format-version 1", &place.path().join("store")))
+        .map(drop)
 }
 
 /// Returns the given program, or else that of the tests' build.

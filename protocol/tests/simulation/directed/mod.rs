@@ -184,6 +184,6 @@ fn a_node_returns_with_an_empty_disk() {
 fn the_example_of_the_guide_is_a_test_of_the_template() {
     let page = include_str!("../../../../docs/protocols/directed.md");
     for block in page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
-        assert!(include_str!("../../../../repro/template/src/simulation.rs").contains(block), "{block}");
+        assert!(include_str!("../../../../crates/new/template/src/simulation.rs").contains(block), "{block}");
     }
 }

@@ -87,7 +87,7 @@ fn systemd_accepts_the_unit_and_rates_it_as_hardened() {
 
 #[test]
 fn the_units_give_up_only_on_exit_code_2() {
-    for unit in ["systemd/seedfast-kv.service", "../repro/template/deploy/node.service"].map(deployed) {
+    for unit in ["systemd/seedfast-kv.service", "../crates/new/template/deploy/node.service"].map(deployed) {
         // systemd reads the limit of starts from the first section.
         let (general, service) = unit.split_once("\n[Service]\n").unwrap();
         assert_contains(general, &["\nStartLimitIntervalSec=0\n"]);

@@ -1,35 +1,36 @@
 //! How a new crate and its workflow find Seedfast, which is in no registry.
 
-use super::quoted;
-use seedfast_campaign::user_error::UserError;
+use crate::NewCrateError;
+use crate::surroundings::parse_manifest;
+use crate::text::quoted;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[derive(Default)]
-pub(super) struct SeedfastDependency {
+pub(crate) struct SeedfastDependency {
     /// The keys of the dependency in the manifest.
-    pub(super) keys: String,
+    pub(crate) keys: String,
     /// The step of the workflow that makes them valid on a runner, if they need one.
-    pub(super) fetch_step: String,
+    pub(crate) fetch_step: String,
     /// The versions with which Seedfast is tested. Cargo removes those that the crate does not need.
-    pub(super) lock_file: Option<String>,
+    pub(crate) lock_file: Option<String>,
     /// Where the manual of that version is.
-    pub(super) manual: String,
-    pub(super) advice: String,
+    pub(crate) manual: String,
+    pub(crate) advice: String,
 }
 
 impl SeedfastDependency {
-    pub(super) fn of_git(url: &str) -> Result<Self, UserError> {
+    pub(crate) fn of_git(url: &str, commit: Option<&str>) -> Result<Self, NewCrateError> {
         let has_scheme =
             url.split_once("://").is_some_and(|(scheme, rest)| !scheme.is_empty() && !rest.is_empty());
         if !has_scheme || url.contains(char::is_whitespace) {
-            return Err(UserError::new(
-                "--git needs a URL that cargo reads: begin it with https://, ssh:// or file://",
+            return Err(NewCrateError(
+                "--git needs a URL that cargo reads: begin it with https://, ssh:// or file://".to_owned(),
             ));
         }
-        let revision = own_revision();
+        let revision = revision_of(commit);
         Ok(SeedfastDependency {
             keys: format!("git = {}, rev = {}", quoted(url), quoted(&revision)),
             manual: format!(
@@ -40,18 +41,19 @@ impl SeedfastDependency {
         })
     }
 
-    /// Refers to a checkout from the crate in `directory`. Both of the last paths are canonical.
-    pub(super) fn of_checkout(
+    /// Refers to a checkout from the crate in `directory`. That path and `repository` are canonical.
+    pub(crate) fn of_checkout(
         given: Option<&Path>,
         directory: &Path,
         repository: &Path,
-    ) -> Result<Self, UserError> {
+        commit: Option<&str>,
+    ) -> Result<Self, NewCrateError> {
         let checkout = find_checkout(given, directory)?;
         // A checkout in or beside the repository can have that place on other machines too.
         let is_near = checkout.starts_with(repository) || checkout.parent() == repository.parent();
         let path = if is_near { relative(directory, &checkout) } else { checkout.clone() };
         let path = path.to_str().ok_or_else(|| {
-            UserError::new(format!(
+            NewCrateError(format!(
                 "the path {} is not UTF-8, which cargo needs: rename it",
                 checkout.display()
             ))
@@ -63,8 +65,8 @@ impl SeedfastDependency {
         };
         Ok(SeedfastDependency {
             keys: format!("path = {}", quoted(&format!("{path}/protocol"))),
-            fetch_step: include_str!("../../template/fetch.yml")
-                .replace("@REVISION@", &head_of(&checkout).unwrap_or_else(own_revision))
+            fetch_step: include_str!("../template/fetch.yml")
+                .replace("@REVISION@", &head_of(&checkout).unwrap_or_else(|| revision_of(commit)))
                 .replace("\"@CHECKOUT@\"", &quoted(path)),
             lock_file: std::fs::read_to_string(checkout.join("Cargo.lock")).ok(),
             manual: format!("`{path}/docs/`"),
@@ -73,19 +75,18 @@ impl SeedfastDependency {
     }
 }
 
-fn find_checkout(given: Option<&Path>, directory: &Path) -> Result<PathBuf, UserError> {
+fn find_checkout(given: Option<&Path>, directory: &Path) -> Result<PathBuf, NewCrateError> {
     let found = match given {
         Some(path) => usable_checkout(path),
         None => {
             let near = directory.ancestors().flat_map(|above| [above.to_owned(), above.join("seedfast")]);
-            near.chain([Path::new(env!("CARGO_MANIFEST_DIR")).join("..")])
-                .find_map(|path| usable_checkout(&path))
+            near.chain([own_checkout()]).find_map(|path| usable_checkout(&path))
         }
     };
     found.ok_or_else(|| {
-        UserError::new(match given {
+        NewCrateError(match given {
             Some(path) => format!(
-                "{} is no checkout of Seedfast {VERSION}: name one of that version, or run `cargo sim new` in a checkout of another",
+                "{} is no checkout of Seedfast {VERSION}: name one of that version, or run `cargo new-protocol` in a checkout of another",
                 path.display()
             ),
             None => format!(
@@ -97,10 +98,12 @@ fn find_checkout(given: Option<&Path>, directory: &Path) -> Result<PathBuf, User
 
 /// Returns the canonical path of a checkout of this version. An earlier one may lack what the template uses.
 fn usable_checkout(path: &Path) -> Option<PathBuf> {
-    let manifest: toml::Table = std::fs::read_to_string(path.join("Cargo.toml")).ok()?.parse().ok()?;
-    let protocol = manifest.get("workspace")?.get("dependencies")?.get("seedfast-protocol")?;
-    let is_usable = protocol.get("version")?.as_str()?.strip_prefix('=')? == VERSION
-        && protocol.get("path")?.as_str()? == "protocol";
+    let text = std::fs::read_to_string(path.join("Cargo.toml")).ok()?;
+    let manifest = parse_manifest(&text)?;
+    let dependencies = manifest.get("workspace")?.get_ref().get("dependencies")?.get_ref();
+    let protocol = dependencies.get("seedfast-protocol")?.get_ref();
+    let is_usable = protocol.get("version")?.get_ref().as_str()?.strip_prefix('=')? == VERSION
+        && protocol.get("path")?.get_ref().as_str()? == "protocol";
     path.canonicalize().ok().filter(|_| is_usable)
 }
 
@@ -120,10 +123,17 @@ fn head_of(checkout: &Path) -> Option<String> {
     git.status.success().then(|| String::from_utf8_lossy(&git.stdout).trim().to_owned())
 }
 
+/// Returns the root of the checkout in which this crate was built, if it was built in one.
+fn own_checkout() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+/// Returns the current commit of the checkout in which this crate was built.
+pub fn commit_of_own_checkout() -> Option<String> {
+    head_of(&usable_checkout(&own_checkout())?)
+}
+
 /// Returns the commit of this program, or else the tag of its release.
-fn own_revision() -> String {
-    match env!("SEEDFAST_COMMIT") {
-        "unknown" => format!("v{VERSION}"),
-        commit => commit.to_owned(),
-    }
+fn revision_of(commit: Option<&str>) -> String {
+    commit.map_or_else(|| format!("v{VERSION}"), str::to_owned)
 }

@@ -1,24 +1,31 @@
 //! A new crate is a workspace of its own. That would break a workspace around it whose `members` match it.
 
-use seedfast_campaign::user_error::UserError;
+use crate::NewCrateError;
 use std::path::{Path, PathBuf};
+use toml::de::{DeTable, DeValue};
+
+/// Parses a `Cargo.toml`. The type `toml::Table` would need serde.
+pub(crate) fn parse_manifest(text: &str) -> Option<DeValue<'_>> {
+    Some(DeValue::Table(DeTable::parse(text).ok()?.into_inner()))
+}
 
 /// Returns the manifest of the workspace around a new crate, if there is one.
-pub(super) fn outer_workspace(directory: &Path) -> Result<Option<PathBuf>, UserError> {
+pub(crate) fn outer_workspace(directory: &Path) -> Result<Option<PathBuf>, NewCrateError> {
     for root in directory.ancestors().skip(1) {
         let path = root.join("Cargo.toml");
-        let manifest =
-            std::fs::read_to_string(&path).unwrap_or_default().parse::<toml::Table>().unwrap_or_default();
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        let Some(manifest) = parse_manifest(&text) else { continue };
         let Some(workspace) = manifest.get("workspace") else { continue };
         let list = |key: &str| {
-            let entries = workspace.get(key).and_then(toml::Value::as_array).into_iter().flatten();
-            entries.filter_map(|entry| Some(entry.as_str()?.trim_start_matches("./").trim_end_matches('/')))
+            let array = workspace.get_ref().get(key).and_then(|value| value.get_ref().as_array());
+            let entries = array.into_iter().flatten().filter_map(|entry| entry.get_ref().as_str());
+            entries.map(|entry| entry.trim_start_matches("./").trim_end_matches('/'))
         };
         let member = directory.strip_prefix(root).expect("it lies above");
         let is_excluded = list("exclude").any(|excluded| member.starts_with(excluded));
         let member = member.to_string_lossy();
         if !is_excluded && list("members").any(|pattern| matches(pattern.as_bytes(), member.as_bytes())) {
-            return Err(UserError::new(format!(
+            return Err(NewCrateError(format!(
                 "{member} would be a member of {}, and cargo would ignore its profiles: add it to `exclude` there, or choose \
                  another place with --in",
                 path.display()

@@ -1,20 +1,27 @@
-//! `seedfast new`: writes a crate from the files in `template/`. The example `template` of `examples/raft` tests its sources.
+//! Writes a crate from the files in `template/`, for `seedfast new` and for the alias `cargo new-protocol`. The example
+//! `template` of `examples/raft` tests the template's sources.
+//!
+//! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`). It depends on no
+//! other crate of Seedfast, so that a newcomer has to wait only for the build of the new crate.
+#![forbid(unsafe_code)]
 
+mod args;
 mod dependency;
 mod surroundings;
+mod text;
+
+pub use args::NewCrateArgs;
+pub use dependency::commit_of_own_checkout;
 
 use dependency::SeedfastDependency;
-use seedfast_campaign::cli::Console;
-use seedfast_campaign::files::plain;
-use seedfast_campaign::text::shell_path;
-use seedfast_campaign::user_error::UserError;
-use std::fs;
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::{fmt, fs};
+use text::{plain, quoted, shell_path};
 
-const MANIFEST: &str = include_str!("../../template/Cargo.toml.in");
-const INSTRUCTIONS: &str = include_str!("../../template/AGENTS.md.in");
-const UNIT: &str = include_str!("../../template/deploy/node.service");
+const MANIFEST: &str = include_str!("../template/Cargo.toml.in");
+const INSTRUCTIONS: &str = include_str!("../template/AGENTS.md.in");
+const UNIT: &str = include_str!("../template/deploy/node.service");
 const WORKFLOW: &str = ".github/workflows/simulation.yml";
 
 /// Maximum length of a name, as on crates.io.
@@ -27,37 +34,39 @@ const RESERVED: &str = concat!(
     "core proc_macro std test build deps examples incremental proptest serde ",
 );
 
-#[derive(clap::Args)]
-pub(crate) struct NewCrateArgs {
-    /// The name of the crate, its directory and its protocol
-    name: String,
-    /// The directory in which to create it
-    #[arg(long = "in", value_name = "DIR", default_value = ".")]
-    parent: PathBuf,
-    /// Depend on this checkout of Seedfast [default: one above or beside the crate, or else the one that built this program]
-    #[arg(long, value_name = "DIR", conflicts_with = "git")]
-    checkout: Option<PathBuf>,
-    /// Depend on this repository of Seedfast, at the commit of this program
-    #[arg(long, value_name = "URL")]
-    git: Option<String>,
+/// The reason why no crate was written, as one sentence with the next step.
+#[derive(Debug)]
+pub struct NewCrateError(String);
+
+impl fmt::Display for NewCrateError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
 }
 
-pub(crate) fn run(args: &NewCrateArgs, console: &mut Console<'_>) -> Result<u8, UserError> {
+impl std::error::Error for NewCrateError {}
+
+/// Writes the crate, and returns the text that shows the user the next steps. `commit` is that of the running program, if
+/// it is known.
+///
+/// # Errors
+/// If the name, the place or the source of Seedfast is unusable. Nothing has then been written.
+pub fn write_crate(args: &NewCrateArgs, commit: Option<&str>) -> Result<String, NewCrateError> {
     let name = &args.name;
     check_name(name)?;
     let parent = args.parent.canonicalize().ok().filter(|parent| parent.is_dir()).ok_or_else(|| {
-        UserError::new(format!("there is no directory {}: create it first", args.parent.display()))
+        NewCrateError(format!("there is no directory {}: create it first", args.parent.display()))
     })?;
     let directory = parent.join(name);
     let workspace = surroundings::outer_workspace(&directory)?;
     let repository = parent.ancestors().find(|above| above.join(".git").exists()).unwrap_or(&directory);
     let dependency = match &args.git {
-        Some(url) => SeedfastDependency::of_git(url)?,
-        None => SeedfastDependency::of_checkout(args.checkout.as_deref(), &directory, repository)?,
+        Some(url) => SeedfastDependency::of_git(url, commit)?,
+        None => SeedfastDependency::of_checkout(args.checkout.as_deref(), &directory, repository, commit)?,
     };
 
     let in_repository = Path::new(".").join(directory.strip_prefix(repository).expect("it lies above"));
-    let workflow = include_str!("../../template/simulation.yml")
+    let workflow = include_str!("../template/simulation.yml")
         .replace("@RUST@", env!("CARGO_PKG_RUST_VERSION"))
         .replace("\"@DIRECTORY@\"", &quoted(&in_repository.to_string_lossy()))
         .replace("      # @FETCH@\n", &dependency.fetch_step);
@@ -67,9 +76,9 @@ pub(crate) fn run(args: &NewCrateArgs, console: &mut Console<'_>) -> Result<u8, 
     let unit = format!("deploy/{name}.service");
     let mut files = vec![
         ("Cargo.toml", manifest.replace("@NAME@", name).replace("@SOURCE@", &dependency.keys)),
-        ("src/main.rs", include_str!("../../template/src/main.rs").replace("@NAME@", name)),
-        ("src/node.rs", include_str!("../../template/src/node.rs").to_owned()),
-        ("src/simulation.rs", include_str!("../../template/src/simulation.rs").to_owned()),
+        ("src/main.rs", include_str!("../template/src/main.rs").replace("@NAME@", name)),
+        ("src/node.rs", include_str!("../template/src/node.rs").to_owned()),
+        ("src/simulation.rs", include_str!("../template/src/simulation.rs").to_owned()),
         ("AGENTS.md", instructions),
         (&unit, UNIT.replace("@NAME@", name)),
         (".gitignore", "/target\n/seedfast-failures\n".to_owned()),
@@ -80,11 +89,10 @@ pub(crate) fn run(args: &NewCrateArgs, console: &mut Console<'_>) -> Result<u8, 
     let shown = args.parent.join(name);
     let shown = shell_path(shown.strip_prefix(".").unwrap_or(&shown));
     create(&directory, &files).map_err(|error| match error.kind() {
-        ErrorKind::AlreadyExists => UserError::new(format!("{shown} exists already: choose another name")),
-        _ => UserError::new(format!(
-            "cannot create {shown}: {}; choose another place with --in",
-            plain(&error)
-        )),
+        ErrorKind::AlreadyExists => NewCrateError(format!("{shown} exists already: choose another name")),
+        _ => {
+            NewCrateError(format!("cannot create {shown}: {}; choose another place with --in", plain(&error)))
+        }
     })?;
 
     let mut text =
@@ -108,10 +116,10 @@ pub(crate) fn run(args: &NewCrateArgs, console: &mut Console<'_>) -> Result<u8, 
             manifest.display()
         );
     }
-    console.print(&text).map(|()| 0)
+    Ok(text)
 }
 
-fn check_name(name: &str) -> Result<(), UserError> {
+fn check_name(name: &str) -> Result<(), NewCrateError> {
     let identifier = name.replace('-', "_");
     let is_valid = identifier.starts_with(|first: char| first.is_ascii_alphabetic())
         && identifier.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
@@ -127,7 +135,7 @@ fn check_name(name: &str) -> Result<(), UserError> {
     } else {
         return Ok(());
     };
-    Err(UserError::new(format!("{name:?} cannot be the name of the crate: {why}")))
+    Err(NewCrateError(format!("{name:?} cannot be the name of the crate: {why}")))
 }
 
 /// Creates the directory with all of its files, or nothing.
@@ -139,9 +147,4 @@ fn create(directory: &Path, files: &[(&str, String)]) -> io::Result<()> {
         fs::write(path, text)
     });
     written.inspect_err(|_| _ = fs::remove_dir_all(directory))
-}
-
-/// Quotes a string for TOML and YAML, which both read the escapes of JSON.
-fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
 }
