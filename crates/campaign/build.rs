@@ -1,5 +1,5 @@
-//! Identifies the sources of the simulator, for `BuildIdentity`.
+//! Identifies the sources that all products share, for `BuildIdentity`.
 
 fn main() {
-    seedfast_stamp::simulator();
+    seedfast_stamp::library();
 }

@@ -125,12 +125,6 @@ impl Extension for CoreCommand {
 ///
 /// It takes over SIGTERM and SIGINT by blocking them, which threads and child processes inherit. [`run_with`] does not.
 pub fn main(scenarios: &[&'static dyn Scenario]) -> ExitCode {
-    seedfast_campaign::identity::set_stamp([
-        env!("SEEDFAST_COMMIT"),
-        env!("SEEDFAST_DIRTY"),
-        env!("SEEDFAST_SOURCES"),
-        env!("SEEDFAST_LOCK"),
-    ]);
     cli::main_extended::<CoreCommand>(scenarios)
 }
 

@@ -89,7 +89,7 @@ pub use show::recorded::{DescribedEvent, recorded_page};
 pub use store::written_times::without_units;
 pub use testing::directed::{judge_directed, name_with_settings};
 pub use {
-    base::{duration, files, layout, names, panics, seeds, text},
+    base::{duration, files, layout, names, panics, seeds, stamp, text},
     commands::replay,
     engine::{campaign, tally},
     explain::debugger::CoreFiles,

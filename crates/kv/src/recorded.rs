@@ -14,9 +14,9 @@ use seedfast_core::{Start, WallTime};
 pub const BUILD: &str = concat!(
     env!("CARGO_PKG_VERSION"),
     ", commit ",
-    env!("SEEDFAST_KV_COMMIT"),
+    env!("SEEDFAST_COMMIT"),
     ", sources ",
-    env!("SEEDFAST_KV_SOURCES")
+    env!("SEEDFAST_SOURCES")
 );
 
 /// The name of this state machine in recordings.

@@ -3,105 +3,85 @@
 //!
 //! This crate is internal to Seedfast, and may change in any release (`docs/simulating/interface.md`).
 //!
-//! Cargo recompiles that crate and all above it whenever a watched file changes. So only the topmost crate watches git and
-//! the replicated core, and none watches a directory into which tests write.
+//! Cargo recompiles that crate and all above it whenever a watched file changes. So a stamp covers only the crate and
+//! those that it depends on, only the command watches git, and none watches a directory into which tests write.
 
+mod sources;
+#[cfg(test)]
+mod tests;
+
+use sources::{CrateSources, fnv};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The folders of the simulator's crates that can change a trace.
-const SIMULATOR: &[&str] = &[
-    "crates/boundary",
-    "crates/typed",
-    "sim",
-    "crates/harness",
-    "crates/worker",
-    "crates/campaign",
-    "crates/containers",
-    "crates/languages",
-    "crates/kernel",
-    "crates/requests",
-    "crates/linux",
-    "host",
-];
-/// Those that the built-in scenarios add.
-const SCENARIOS: &[&str] = &["crates/runtime", "core", "crates/kv", "runtime-sim", "scenarios", "repro"];
-
-/// Identifies the simulator alone. The commit is the one at which these sources were first built.
-pub fn simulator() {
-    stamp("crates/campaign", SIMULATOR, false);
+/// Identifies a library by its sources, the workspace's manifest, the lock file and the compiler. The commit is the one
+/// at which these were first built.
+pub fn library() {
+    stamp(own_sources());
 }
 
-/// Identifies the simulator, the built-in scenarios and the current commit.
+/// Identifies a command as [`library`] does, but by the current commit.
 pub fn command() {
-    stamp("repro", &[SIMULATOR, SCENARIOS].concat(), true);
+    let sources = own_sources();
+    if !sources.is_packaged {
+        watch_git(&sources.root);
+    }
+    stamp(sources);
 }
 
-/// `folder` is where the package of the build script lies in the workspace.
-fn stamp(folder: &str, crates: &[&str], follows_commits: bool) {
+/// Identifies a state machine by its sources alone, so that a change of the lock file or of a profile does not make its
+/// recordings look foreign. The commit has 12 digits, and is the one at which these sources were first built.
+pub fn state_machine() {
+    let sources = own_sources();
+    sources.paths.iter().for_each(|path| watch(&sources.root.join(path)));
+    let (commit, _) = commit_of(&sources);
+    set_variable("COMMIT", commit.as_ref().and_then(|commit| commit.get(..12)));
+    set_variable("SOURCES", Some(&sources.hash()));
+}
+
+fn own_sources() -> CrateSources {
+    let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it for build scripts");
+    CrateSources::of(Path::new(&package))
+}
+
+fn stamp(mut sources: CrateSources) {
+    let mut lock = None;
+    // The lock file in a package is not that of the build.
+    if !sources.is_packaged {
+        sources.paths.insert(PathBuf::from("Cargo.toml"));
+        let lock_path = sources.root.join("Cargo.lock");
+        watch(&lock_path);
+        lock = std::fs::read(&lock_path).ok().map(|bytes| fnv([bytes]));
+    }
+    sources.paths.iter().for_each(|path| watch(&sources.root.join(path)));
+    let (commit, is_dirty) = commit_of(&sources);
     let compiler = std::env::var("RUSTC").ok().and_then(|rustc| output(Command::new(rustc).arg("--version")));
-    let package =
-        PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it for build scripts"));
-    // Only `cargo package` writes this file.
-    let [commit, dirty, sources, lock] = match package.join("Cargo.toml.orig").exists() {
-        true => of_package(&package),
-        false => of_workspace(workspace_of(&package, folder), crates, follows_commits),
-    };
-    let parts =
-        [("COMMIT", commit), ("DIRTY", dirty), ("COMPILER", compiler), ("SOURCES", sources), ("LOCK", lock)];
-    for (name, value) in parts {
-        println!("cargo::rustc-env=SEEDFAST_{name}={}", value.as_deref().unwrap_or("unknown"));
+    set_variable("COMMIT", commit.as_deref());
+    set_variable("DIRTY", is_dirty.map(|is_dirty| is_dirty.to_string()).as_deref());
+    set_variable("COMPILER", compiler.as_deref());
+    set_variable("SOURCES", Some(&sources.hash()));
+    set_variable("LOCK", lock.as_deref());
+}
+
+fn set_variable(name: &str, value: Option<&str>) {
+    println!("cargo::rustc-env=SEEDFAST_{name}={}", value.unwrap_or("unknown"));
+}
+
+/// Returns the commit, and whether the sources or the lock file differ from it.
+fn commit_of(sources: &CrateSources) -> (Option<String>, Option<bool>) {
+    let root = &sources.root;
+    if sources.is_packaged {
+        let origin = std::fs::read_to_string(root.join(".cargo_vcs_info.json")).unwrap_or_default();
+        let commit = origin.split('"').skip_while(|part| *part != "sha1").nth(2).map(str::to_owned);
+        let is_dirty = commit.as_ref().map(|_| origin.contains("\"dirty\": true"));
+        return (commit, is_dirty);
     }
-}
-
-fn workspace_of<'a>(package: &'a Path, folder: &str) -> &'a Path {
-    package.ancestors().nth(Path::new(folder).components().count()).unwrap_or(package)
-}
-
-/// Returns the commit, whether it was changed, and the hashes of the sources and of the lock file.
-fn of_workspace(root: &Path, crates: &[&str], follows_commits: bool) -> [Option<String>; 4] {
-    let paths: Vec<String> =
-        crates.iter().flat_map(|name| [format!("{name}/src"), format!("{name}/Cargo.toml")]).collect();
-    let sources: Vec<&str> = paths.iter().map(String::as_str).chain(["Cargo.toml"]).collect();
     // This directory may be an untracked copy inside another checkout, whose commit does not apply.
-    let is_tracked = git(root, &["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
-    let commit = git(root, &["rev-parse", "HEAD"]).filter(|_| is_tracked);
-    let status = {
-        let mut arguments = vec!["status", "--porcelain", "--", "Cargo.lock"];
-        arguments.extend(&sources);
-        git(root, &arguments)
-    };
-    let dirty = commit.as_ref().and(status).map(|changes| (!changes.is_empty()).to_string());
-    let lock_path = root.join("Cargo.lock");
-    let lock = std::fs::read(&lock_path).ok().map(|bytes| fnv([bytes]));
-    watch(&lock_path);
-    if follows_commits {
-        watch_git(root);
-    }
-    [commit, dirty, Some(hash(root, &sources)), lock]
-}
-
-/// Returns the same for a package, which has neither the other crates beside it nor the lock file of the build. Its
-/// manifest names the versions of those crates.
-fn of_package(package: &Path) -> [Option<String>; 4] {
-    let origin = std::fs::read_to_string(package.join(".cargo_vcs_info.json")).unwrap_or_default();
-    let commit = origin.split('"').skip_while(|part| *part != "sha1").nth(2).map(str::to_owned);
-    let dirty = commit.as_ref().map(|_| origin.contains("\"dirty\": true").to_string());
-    [commit, dirty, Some(hash(package, &["src", "Cargo.toml"])), None]
-}
-
-/// Hashes and watches the sources with these names.
-fn hash(root: &Path, names: &[&str]) -> String {
-    let mut files = Vec::new();
-    for name in names {
-        collect(&root.join(name), &mut files);
-        watch(&root.join(name));
-    }
-    files.sort();
-    fnv(files.iter().flat_map(|file| {
-        let name = file.strip_prefix(root).unwrap_or(file).to_string_lossy().replace('\\', "/");
-        [name.into_bytes(), std::fs::read(file).unwrap_or_default()]
-    }))
+    let is_tracked = output(git(root).args(["ls-files", "--error-unmatch", "Cargo.toml"])).is_some();
+    let commit = output(git(root).args(["rev-parse", "HEAD"])).filter(|_| is_tracked);
+    let changes = output(git(root).args(["status", "--porcelain", "--", "Cargo.lock"]).args(&sources.paths));
+    let is_dirty = commit.as_ref().and(changes).map(|changes| !changes.is_empty());
+    (commit, is_dirty)
 }
 
 /// Reruns the build script when a path changes. Cargo would rerun it in every build for a path that is missing.
@@ -113,59 +93,22 @@ fn watch(path: &Path) {
 
 /// Reruns the build script after each commit. A new commit on the same branch changes the branch's file, not `HEAD`.
 fn watch_git(root: &Path) {
-    let names = ["HEAD", "logs/HEAD", "packed-refs"];
-    for name in names {
-        if let Some(path) = git(root, &["rev-parse", "--git-path", name]) {
+    for name in ["HEAD", "logs/HEAD", "packed-refs"] {
+        if let Some(path) = output(git(root).args(["rev-parse", "--git-path", name])) {
             watch(&root.join(path));
         }
     }
 }
 
-fn git(root: &Path, arguments: &[&str]) -> Option<String> {
-    output(Command::new("git").arg("-C").arg(root).args(arguments))
+fn git(root: &Path) -> Command {
+    let mut git = Command::new("git");
+    // Several build scripts run at a time, and `status` would take the lock of the index from the user's own commands.
+    git.arg("--no-optional-locks").arg("-C").arg(root);
+    git
 }
 
 fn output(command: &mut Command) -> Option<String> {
     let output = command.output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.trim().to_owned())
-}
-
-/// All Rust sources, manifests, and included tables and scripts below `path`.
-fn collect(path: &Path, files: &mut Vec<PathBuf>) {
-    if path.is_file() {
-        if path.extension().is_some_and(|extension| {
-            ["rs", "toml", "txt", "py", "js"].iter().any(|known| extension == *known)
-        }) {
-            files.push(path.to_path_buf());
-        }
-        return;
-    }
-    for entry in std::fs::read_dir(path).into_iter().flatten().flatten() {
-        collect(&entry.path(), files);
-    }
-}
-
-/// Hashes the parts, each with its length, by FNV-1a with 64 bits. It distinguishes builds and is not cryptographic.
-fn fnv(parts: impl IntoIterator<Item = Vec<u8>>) -> String {
-    let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-    for part in parts {
-        for byte in (part.len() as u64).to_le_bytes().iter().chain(&part) {
-            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
-        }
-    }
-    format!("{hash:016x}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_stamped_folder_has_sources() {
-        let root = workspace_of(Path::new(env!("CARGO_MANIFEST_DIR")), "crates/stamp");
-        for folder in [SIMULATOR, SCENARIOS].concat() {
-            assert!(root.join(folder).join("src/lib.rs").is_file(), "{folder} has moved");
-        }
-    }
 }

@@ -4,6 +4,8 @@ mod cli;
 
 use std::process::ExitCode;
 
+seedfast_campaign::register_stamp!();
+
 /// The allocator of `seedfast`, so that a seed takes the same time in both programs.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -54,20 +54,20 @@ const SIMULATOR: &[(&str, &str)] = &[
     ("languages", "sim boundary"),
     ("kernel", "languages sim boundary"),
     ("linux", "requests kernel languages containers campaign harness sim boundary"),
-    ("host", "linux campaign harness sim boundary"),
+    ("host", "stamp linux campaign harness sim boundary"),
 ];
 
 /// The other crates: the replicated core, its simulation, and the tools of this repository.
 const OTHERS: &[(&str, &str)] = &[
     ("runtime", "boundary"),
     ("core", "runtime boundary"),
-    ("kv", "core runtime"),
+    ("kv", "stamp core runtime"),
     ("runtime-real", "runtime boundary"),
     ("node", "runtime-real runtime boundary"),
     ("server", "node kv runtime-real help core"),
     (
         "protocol",
-        "replay campaign worker harness runtime-sim sim node help runtime-real runtime typed boundary",
+        "stamp replay campaign worker harness runtime-sim sim node help runtime-real runtime typed boundary",
     ),
     ("example-bank", "server core"),
     ("example-causal", "protocol"),
@@ -81,7 +81,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("seedfast", "stamp new replay scenarios init linux containers campaign harness sim core typed boundary"),
     // A newcomer builds it first, and must not wait for any of our libraries.
     ("new", ""),
-    ("components", "scenarios campaign runtime-sim sim kv core"),
+    ("components", "stamp scenarios campaign runtime-sim sim kv core"),
     ("conformance", "core"),
     ("testkit", "core"),
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.

@@ -23,3 +23,10 @@ fn a_protocol_runs_and_reports_what_is_not_seeded() {
     let (_, note) = outcome.evidence.subjects()["note on not seeded"].example().unwrap();
     assert!(note.contains("`Instant`") && note.contains("links seedfast-host"), "{note}");
 }
+
+#[test]
+fn a_build_with_programs_and_protocols_is_identified_by_the_sources_of_both() {
+    let sources = &seedfast_protocol::identity::BuildIdentity::current().sources;
+    let (first, second) = sources.split_once('+').expect("there are two stamps");
+    assert!(first != second && [first, second].contains(&env!("SEEDFAST_SOURCES")), "{sources}");
+}

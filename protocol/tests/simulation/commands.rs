@@ -97,3 +97,8 @@ fn a_fix_says_that_a_bundle_without_a_new_setting_was_not_run() {
         command(with_registers(Bug::None).setting("batch", 1, 1..=2), "fixed --rate 1/1", bundle, 0);
     assert!(verdict.contains("the bundle itself could not be run"), "{verdict}");
 }
+
+#[test]
+fn a_build_is_identified_by_the_sources_that_simulate_a_protocol() {
+    assert_eq!(seedfast_protocol::identity::BuildIdentity::current().sources, env!("SEEDFAST_SOURCES"));
+}

@@ -1,5 +1,6 @@
 //! Identifies a build, so that a bundle names the commit to check out and a replay can list the differences.
 
+use crate::base::stamp;
 use crate::base::text::{shell_path, shell_word};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -18,7 +19,8 @@ pub struct BuildIdentity {
     /// Whether the sources differed from that commit; absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dirty: Option<bool>,
-    /// A hash of the sources that can change a trace, uncommitted changes included. In a test, they are the simulator's.
+    /// A hash of Seedfast's sources that can change a trace, uncommitted changes included. An executable with several
+    /// products has one for each, joined by `+`.
     pub sources: String,
     /// A hash of `Cargo.lock`.
     pub lock: String,
@@ -33,16 +35,6 @@ pub struct BuildIdentity {
 
 /// The name of the program whose sources `sources` covers entirely.
 const OURS: &str = "seedfast";
-
-/// The commit, whether it was changed, and the hashes of the sources and of the lock file, from a build script.
-static STAMP: OnceLock<[&str; 4]> = OnceLock::new();
-
-/// Replaces the stamp of this crate, which covers only the simulator, with that of a crate above it. It has no effect
-/// after the first call of [`BuildIdentity::current`].
-#[doc(hidden)]
-pub fn set_stamp(stamp: [&'static str; 4]) {
-    let _ = STAMP.set(stamp);
-}
 
 static CARGO_ALIAS: OnceLock<&str> = OnceLock::new();
 
@@ -65,20 +57,13 @@ impl BuildIdentity {
                 .filter(|_| program != OURS)
                 .and_then(|path| std::fs::read(path).ok())
                 .map(|bytes| format!("{:016x}", seedfast_boundary::checksum::xxh3_64(&bytes)));
-            let [commit, dirty, sources, lock] = *STAMP.get_or_init(|| {
-                [
-                    env!("SEEDFAST_COMMIT"),
-                    env!("SEEDFAST_DIRTY"),
-                    env!("SEEDFAST_SOURCES"),
-                    env!("SEEDFAST_LOCK"),
-                ]
-            });
+            let stamps = stamp::linked();
             BuildIdentity {
                 program,
-                commit: commit.to_owned(),
-                dirty: dirty.parse().ok(),
-                sources: sources.to_owned(),
-                lock: lock.to_owned(),
+                commit: stamps[0].commit.to_owned(),
+                dirty: stamps.iter().filter_map(|stamp| stamp.dirty.parse().ok()).max(),
+                sources: stamps.iter().map(|stamp| stamp.sources).collect::<Vec<_>>().join("+"),
+                lock: stamps[0].lock.to_owned(),
                 compiler: env!("SEEDFAST_COMPILER").to_owned(),
                 contracts: cfg!(feature = "contracts"),
                 executable,

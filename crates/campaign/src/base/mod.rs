@@ -16,6 +16,7 @@ pub(crate) mod parameters;
 pub mod progress;
 pub(crate) mod secrets;
 pub mod seeds;
+pub mod stamp;
 pub(crate) mod status;
 pub mod text;
 #[cfg(feature = "commands")]
