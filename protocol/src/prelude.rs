@@ -4,12 +4,12 @@
 //!
 //! The items of [`simulation`](crate::simulation), and those for faults, judges and scenarios, need the feature `sim`.
 
-pub use crate::crash_limit::NodeLimit;
 pub use crate::{LogError, LogEvent, NoClients, NodeConfig, NodeOrigin, Protocol, TypedLog};
 pub use seedfast_boundary::wal::{Wal, WalError, WalEvent};
 pub use seedfast_boundary::{Buffer, BufferMut, Now, Outbox, Process};
 pub use seedfast_boundary::{DeviceId, Duration, Input, Instant, Media, NodeId, PeerSet, Start, TimerId};
 pub use seedfast_boundary::{ensures, invariant, requires};
+pub use seedfast_protocol_core::crash_limit::NodeLimit;
 pub use seedfast_typed::{
     Context, Disposition, MetricSet, PendingRequests, ReplyTo, Typed, TypedProcess, TypedService, TypedWal,
     TypedWalEvent, ValueTimers,

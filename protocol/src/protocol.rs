@@ -1,12 +1,10 @@
 //! The builder with which a program describes its protocol.
 
-use crate::crash_limit::CrashLimit;
-use crate::definition::{NodeConfig, NodeConstructor, NodeGroup, ProtocolDefinition, ProtocolSetting};
+use crate::definition::{NodeConfig, NodeGroup, ProtocolDefinition, ProtocolSetting};
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
-use seedfast_typed::{Messaging, Nesting, ServingProcess, TypedProcess, TypedService, protocol_node};
-use std::any::TypeId;
-use std::collections::BTreeMap;
+use seedfast_protocol_core::crash_limit::NodeLimit;
+use seedfast_typed::{Nesting, TypedProcess, TypedService};
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
@@ -63,7 +61,7 @@ use std::sync::Arc;
 pub struct Protocol<S> {
     pub(crate) definition: ProtocolDefinition,
     #[cfg(feature = "sim")]
-    pub(crate) simulation: crate::simulation::SimulationSpec,
+    pub(crate) simulation: seedfast_protocol_core::simulation::SimulationSpec,
     service: PhantomData<fn() -> S>,
 }
 
@@ -93,31 +91,10 @@ impl<S: TypedService> Protocol<S> {
     }
 
     pub(crate) fn empty(name: &'static str) -> Self {
-        let definition = ProtocolDefinition {
-            name,
-            groups: Vec::new(),
-            settings: BTreeMap::new(),
-            peer_shapes: crate::types::peer_shapes::<S>,
-            client_shapes: crate::types::client_shapes::<S>,
-            is_administrative: seedfast_typed::is_administrative::<S>,
-            is_completed: seedfast_typed::is_completed::<S>,
-            changes_members: false,
-            recovers_lost_data: false,
-            founds_again: false,
-            crash_limit: CrashLimit::default(),
-            allows_caught_panics: false,
-            allows_unready_members: false,
-            messaging: Messaging::default(),
-            nesting: Nesting::Ordinary,
-            #[cfg(feature = "sim")]
-            intruders: None,
-            #[cfg(feature = "sim")]
-            backups: None,
-        };
         Protocol {
-            definition,
+            definition: ProtocolDefinition::new::<S>(name),
             #[cfg(feature = "sim")]
-            simulation: crate::simulation::SimulationSpec::new(name),
+            simulation: seedfast_protocol_core::simulation::SimulationSpec::new(name),
             service: PhantomData,
         }
     }
@@ -131,11 +108,7 @@ impl<S: TypedService> Protocol<S> {
     where
         T: TypedService<Message = S::Message, Request = S::Request, Response = S::Response>,
     {
-        let factory: NodeConstructor = Arc::new(move |config| {
-            Box::new(ServingProcess(protocol_node(node(config), config.nodes, config.has_transport)))
-        });
-        let node_type = TypeId::of::<T>();
-        self.with_group(NodeGroup { count, factory, node_type, serves_clients: true, formatter: None })
+        self.with_group(NodeGroup::serving(count, node))
     }
 
     /// Adds nodes of another type that serve no clients, such as managers or witnesses. They get the next ids.
@@ -147,10 +120,7 @@ impl<S: TypedService> Protocol<S> {
     where
         T: TypedProcess<Message = S::Message> + 'static,
     {
-        let factory: NodeConstructor =
-            Arc::new(move |config| Box::new(protocol_node(node(config), config.nodes, config.has_transport)));
-        let node_type = TypeId::of::<T>();
-        self.with_group(NodeGroup { count, factory, node_type, serves_clients: false, formatter: None })
+        self.with_group(NodeGroup::without_clients(count, node))
     }
 
     #[track_caller]
@@ -198,6 +168,30 @@ impl<S: TypedService> Protocol<S> {
     /// gives a copy of it to each new founder, which gets a [`Refounding`](crate::Refounding) in its `NodeConfig`.
     pub fn founds_again(mut self) -> Self {
         self.definition.founds_again = true;
+        self
+    }
+
+    /// States that only so many nodes may be down, impaired or recovering at once, as for a protocol whose state is in
+    /// memory. A fault that would exceed the limit is not injected. Call it once for each type of node that recovers.
+    ///
+    /// The command `backup` refuses such a protocol, so state it outside of any `cfg`.
+    ///
+    /// # Panics
+    /// If an earlier call had another limit.
+    #[track_caller]
+    pub fn max_down<T: TypedProcess + 'static>(
+        mut self,
+        nodes: NodeLimit,
+        #[cfg_attr(not(feature = "sim"), expect(unused_variables, reason = "only seeds call it"))]
+        is_recovering: impl Fn(&T) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        let earlier = self.definition.crash_limit.0.replace(nodes).unwrap_or(nodes);
+        assert!(
+            earlier == nodes,
+            "`max_down` has both {earlier:?} and {nodes:?}: give all calls the same limit"
+        );
+        #[cfg(feature = "sim")]
+        self.simulation.limit_down_nodes(nodes, is_recovering);
         self
     }
 
@@ -308,5 +302,20 @@ impl<S> Clone for Protocol<S> {
             simulation: self.simulation.clone(),
             service: PhantomData,
         }
+    }
+}
+
+// Our tests add intruders and backups to the definition.
+#[doc(hidden)]
+impl<S> AsRef<ProtocolDefinition> for Protocol<S> {
+    fn as_ref(&self) -> &ProtocolDefinition {
+        &self.definition
+    }
+}
+
+#[doc(hidden)]
+impl<S> AsMut<ProtocolDefinition> for Protocol<S> {
+    fn as_mut(&mut self) -> &mut ProtocolDefinition {
+        &mut self.definition
     }
 }

@@ -1,34 +1,14 @@
-//! The shapes of a protocol's types, and the test that detects an incompatible change before it is deployed.
+//! The test that detects an incompatible change of a protocol's types before it is deployed.
 
 use crate::Protocol;
-use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
-use seedfast_boundary::{
-    ClusterId, Geometry, HostNote, Incarnation, Input, NodeId, Now, Outbox, PeerSet, Start, with_notes,
-};
-use seedfast_runtime::transport::Limits;
+use seedfast_protocol_core::types::{ADVICE, all_shapes};
 use seedfast_typed::{TypeShapes, TypedService};
 use std::io::Write;
 use std::path::Path;
 use std::{fs, io};
 
-/// The next step after a difference between two shapes.
-pub(crate) const ADVICE: &str =
-    "undo the change and append a variant instead, or confirm a rename with `#[serde(alias = \"OLD\")]`";
 const HEADING: &str =
     "# The shapes of a protocol's types, format 1. `Protocol::check_types` maintains this file.";
-
-pub(crate) fn peer_shapes<S: TypedService>() -> TypeShapes {
-    TypeShapes::default().with::<S::Message>("messages")
-}
-
-pub(crate) fn client_shapes<S: TypedService>() -> TypeShapes {
-    TypeShapes::default().with::<S::Request>("requests").with::<S::Response>("responses")
-}
-
-/// Returns the shapes in the note of a log.
-pub(crate) fn log_shapes(text: fn() -> String) -> TypeShapes {
-    text().parse().expect("the text of a shape parses")
-}
 
 impl<S: TypedService> Protocol<S> {
     /// Compares the types of messages, requests, responses, records and checkpoints with those in `file`. Call it in a
@@ -87,49 +67,4 @@ fn check_file(current: &TypeShapes, file: &Path) -> Result<(), String> {
     fs::create_dir_all(file.parent().unwrap_or(file))
         .and_then(|()| fs::write(file, format!("{HEADING}\n{updated}")))
         .map_err(|why| format!("it cannot be written: {why}"))
-}
-
-pub(crate) fn all_shapes(definition: &ProtocolDefinition) -> TypeShapes {
-    let mut shapes = (definition.peer_shapes)();
-    shapes.extend((definition.client_shapes)(), "");
-    let mut first = 0;
-    for (index, group) in definition.groups.iter().enumerate() {
-        let suffix = if index == 0 { String::new() } else { format!(" of node type {}", index + 1) };
-        shapes.extend(stored_shapes(definition, NodeId(first)), &suffix);
-        first += group.count;
-    }
-    shapes
-}
-
-/// Starts a node without any device behind it, to find the types of the log that it opens.
-fn stored_shapes(definition: &ProtocolDefinition, node: NodeId) -> TypeShapes {
-    let nodes = PeerSet::first(definition.size());
-    let config = NodeConfig {
-        origin: NodeOrigin::Founder,
-        refounding: None,
-        node,
-        nodes,
-        present_members: nodes,
-        settings: definition.default_settings(),
-        has_transport: false,
-    };
-    let start = Start {
-        incarnation: Incarnation(1),
-        entropy: [0; 32],
-        cluster: ClusterId(1),
-        node,
-        devices: vec![Geometry::disk(64 << 20)],
-        queue_depth: 128,
-        frame_limit: Limits::DEFAULT.frame,
-    };
-    let mut process = definition.process(&config);
-    let notes = with_notes(&mut Outbox::new(false), |out| {
-        process.turn(Now::default(), Input::Start(start), out);
-        process.turn(Now::default(), Input::EndOfBurst, out);
-    });
-    let opened = notes.into_iter().find_map(|note| match note {
-        HostNote::LogOpened(text) => Some(log_shapes(text)),
-        _ => None,
-    });
-    opened.unwrap_or_default()
 }

@@ -65,9 +65,11 @@ const OTHERS: &[(&str, &str)] = &[
     ("runtime-real", "runtime boundary"),
     ("node", "runtime-real runtime boundary"),
     ("server", "node kv runtime-real help core"),
+    // A new crate optimises it, so it may use none that is left unoptimised.
+    ("protocol-core", "worker harness runtime-sim sim runtime typed boundary"),
     (
         "protocol",
-        "stamp replay campaign worker harness runtime-sim sim node help runtime-real runtime typed boundary",
+        "stamp protocol-core replay campaign worker harness runtime-sim sim node help runtime-real runtime typed boundary",
     ),
     ("example-bank", "server core"),
     ("example-causal", "protocol"),

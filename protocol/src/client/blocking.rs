@@ -1,15 +1,15 @@
 //! The client that blocks its thread.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it runs outside of the simulation")]
 
-use super::connection::{ConnectFailure, NodeDialer, SurveyQuery};
-use super::routes::ClientRoutes;
-use super::socket::{ClientRuntime, ClientSocket};
-use super::{CallError, ClientCore};
+use super::cipher::RealCipher;
 use crate::stack::introduction::NodeIntroduction;
 use crate::stack::members::{DEFAULT_PORT, loopback};
-use crate::types::client_shapes;
 use seedfast_boundary::{self as boundary, Instant, NodeId};
 use seedfast_node::access::{Access, BlockingStream, NameLookup};
+use seedfast_protocol_core::client::{
+    CallError, ClientCore, ClientRuntime, ClientSocket, ConnectFailure, NodeDialer, SurveyQuery,
+};
+use seedfast_protocol_core::types::client_shapes;
 use seedfast_runtime::cluster::Cluster;
 use seedfast_typed::TypedService;
 use std::io::{self, Read};
@@ -74,9 +74,7 @@ impl<S: TypedService> Client<S> {
     /// the list still decides between those.
     #[must_use]
     pub fn with_cluster_name(self, name: &str) -> Self {
-        let list = self.core.routes().list.clone();
-        let expected = self.core.routes().expected.clone().with_name(Some(name));
-        *self.core.routes() = ClientRoutes::new(list, expected);
+        self.core.require_name(name);
         self
     }
 
@@ -129,7 +127,7 @@ impl<S: TypedService> Client<S> {
 
 impl<S> fmt::Debug for Client<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Client({}, {})", self.core.dialer.protocol, self.core.routes().list)
+        write!(f, "Client({}, {})", self.core.dialer.protocol, self.core.list())
     }
 }
 
@@ -142,7 +140,8 @@ fn invalid_input(why: String) -> io::Error {
 pub(crate) struct BlockingRuntime;
 
 impl ClientRuntime for BlockingRuntime {
-    type Socket = BlockingStream;
+    type Socket = BlockingSocket;
+    type Cipher = RealCipher;
 
     fn now(&self) -> Instant {
         static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
@@ -157,10 +156,10 @@ impl ClientRuntime for BlockingRuntime {
         NameLookup::of(address).wait(timeout.into()).map(drop)
     }
 
-    async fn connect(&self, address: &str, timeout: boundary::Duration) -> io::Result<BlockingStream> {
+    async fn connect(&self, address: &str, timeout: boundary::Duration) -> io::Result<BlockingSocket> {
         let deadline = self.now() + timeout;
         self.look_up(address, timeout).await?;
-        Access::default().connect(address, self.time_left(deadline)?.into())
+        Access::default().connect(address, self.time_left(deadline)?.into()).map(BlockingSocket)
     }
 
     fn discard_lookup(&self, address: &str) {
@@ -172,35 +171,35 @@ impl ClientRuntime for BlockingRuntime {
     }
 }
 
-impl NodeDialer<BlockingRuntime> {
-    /// Returns the node at an address, and its introduction. `timeout` begins after the lookup.
-    pub(crate) fn ask(
-        &self,
-        address: &str,
-        lookup_timeout: Duration,
-        timeout: Duration,
-    ) -> Result<(NodeId, NodeIntroduction), ConnectFailure> {
-        NameLookup::of(address).wait(lookup_timeout)?;
-        let (connection, introduction) = block_on(self.open(address, self.runtime.now() + timeout.into()))?;
-        Ok((connection.node, introduction))
-    }
+/// Returns the node at an address, and its introduction. `timeout` begins after the lookup.
+pub(crate) fn ask_node(
+    dialer: &NodeDialer<BlockingRuntime>,
+    address: &str,
+    lookup_timeout: Duration,
+    timeout: Duration,
+) -> Result<(NodeId, NodeIntroduction), ConnectFailure> {
+    NameLookup::of(address).wait(lookup_timeout)?;
+    let (connection, introduction) = block_on(dialer.open(address, BlockingRuntime.now() + timeout.into()))?;
+    Ok((connection.node, introduction))
 }
 
-impl ClientSocket for BlockingStream {
+pub(crate) struct BlockingSocket(BlockingStream);
+
+impl ClientSocket for BlockingSocket {
     async fn write_all(&mut self, bytes: &[u8], timeout: boundary::Duration) -> io::Result<()> {
-        self.socket().set_write_timeout(Some(timeout.into()))?;
-        self.send(bytes)
+        self.0.socket().set_write_timeout(Some(timeout.into()))?;
+        self.0.send(bytes)
     }
 
     async fn read(&mut self, into: &mut [u8], timeout: boundary::Duration) -> io::Result<usize> {
-        self.socket().set_read_timeout(Some(timeout.into()))?;
-        Read::read(self, into)
+        self.0.socket().set_read_timeout(Some(timeout.into()))?;
+        self.0.read(into)
     }
 
     fn read_now(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.socket().set_nonblocking(true)?;
-        let result = Read::read(self, into);
-        self.socket().set_nonblocking(false).and(result)
+        self.0.socket().set_nonblocking(true)?;
+        let result = self.0.read(into);
+        self.0.socket().set_nonblocking(false).and(result)
     }
 }
 

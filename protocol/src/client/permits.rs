@@ -3,7 +3,7 @@
 //! Long polls may hold all ordinary permits for any time. So there is a reserve, of which each kind of request gets only
 //! a part, and which an idempotent call has to leave once it has proven to be slow.
 
-use super::budget::MAX_ATTEMPTS;
+use seedfast_protocol_core::client::MAX_ATTEMPTS;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;

@@ -1,11 +1,10 @@
 //! Asks one node for its report.
 
 use super::blocking::{BlockingRuntime, block_on};
-use super::connection::{ConnectFailure, NodeDialer, describe};
-use super::socket::ClientRuntime;
 use crate::stack::STATUS;
 use crate::stack::introduction::NodeIntroduction;
 use seedfast_node::access::{Access, NameLookup};
+use seedfast_protocol_core::client::{ClientRuntime, ConnectFailure, NodeDialer, describe};
 use seedfast_runtime::cluster::ClusterMember;
 use serde::de::DeserializeOwned;
 use std::time::Duration;

@@ -1,13 +1,14 @@
 //! The client for Tokio.
 
+use super::Client;
 use super::blocking::BlockingRuntime;
-use super::call::RetryingCall;
-use super::connection::SurveyQuery;
+use super::cipher::RealCipher;
 use super::permits::{CallClass, CallPermits, MAX_CALLS};
-use super::socket::{ClientRuntime, ClientSocket};
-use super::{CallError, Client, ClientCore};
 use seedfast_boundary::{Duration, Instant, NodeId};
 use seedfast_node::access::NameLookup;
+use seedfast_protocol_core::client::{
+    CallError, ClientCore, ClientRuntime, ClientSocket, RetryingCall, SurveyQuery,
+};
 use seedfast_typed::TypedService;
 use socket2::SockRef;
 use std::fmt;
@@ -106,7 +107,7 @@ impl<S> Clone for TokioClient<S> {
 
 impl<S> fmt::Debug for TokioClient<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TokioClient({}, {})", self.core.dialer.protocol, self.core.routes().list)
+        write!(f, "TokioClient({}, {})", self.core.dialer.protocol, self.core.list())
     }
 }
 
@@ -114,7 +115,8 @@ impl<S> fmt::Debug for TokioClient<S> {
 struct TokioRuntime;
 
 impl ClientRuntime for TokioRuntime {
-    type Socket = TcpStream;
+    type Socket = TokioSocket;
+    type Cipher = RealCipher;
 
     fn now(&self) -> Instant {
         BlockingRuntime.now()
@@ -132,14 +134,14 @@ impl ClientRuntime for TokioRuntime {
             .map(drop)
     }
 
-    async fn connect(&self, address: &str, timeout: Duration) -> io::Result<TcpStream> {
+    async fn connect(&self, address: &str, timeout: Duration) -> io::Result<TokioSocket> {
         let connect = async {
             let places = NameLookup::of(address).finished().await?;
             TcpStream::connect(&places[..]).await
         };
         let socket = time::timeout(timeout.into(), connect).await??;
         socket.set_nodelay(true)?;
-        Ok(socket)
+        Ok(TokioSocket(socket))
     }
 
     fn discard_lookup(&self, address: &str) {
@@ -151,12 +153,14 @@ impl ClientRuntime for TokioRuntime {
     }
 }
 
-impl ClientSocket for TcpStream {
+struct TokioSocket(TcpStream);
+
+impl ClientSocket for TokioSocket {
     async fn write_all(&mut self, mut bytes: &[u8], timeout: Duration) -> io::Result<()> {
         let write = async {
             while !bytes.is_empty() {
-                self.writable().await?;
-                match self.try_write(bytes) {
+                self.0.writable().await?;
+                match self.0.try_write(bytes) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                     written => bytes = &bytes[written?..],
                 }
@@ -169,13 +173,13 @@ impl ClientSocket for TcpStream {
     async fn read(&mut self, into: &mut [u8], timeout: Duration) -> io::Result<usize> {
         time::timeout(
             timeout.into(),
-            self.async_io(Interest::READABLE, || (&*SockRef::from(&*self)).read(into)),
+            self.0.async_io(Interest::READABLE, || (&*SockRef::from(&self.0)).read(into)),
         )
         .await?
     }
 
     // `try_read` would miss a close that the reactor has not seen yet, and the next request would be in doubt.
     fn read_now(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        (&*SockRef::from(&*self)).read(into)
+        (&*SockRef::from(&self.0)).read(into)
     }
 }

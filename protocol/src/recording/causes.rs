@@ -2,8 +2,8 @@
 //!
 //! A recording has only hashes of the outputs, so the evidence is what the node uses beside its inputs.
 
-use crate::simulation::host::{STD_SOURCES, count_real_uses, surrounded, with_std_uses};
 use seedfast_boundary::Process;
+use seedfast_protocol_core::simulation::host::{STD_SOURCES, count_real_uses, surrounded, with_std_uses};
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 use std::rc::Rc;

@@ -1,12 +1,13 @@
 //! The commands `replay` and `show` for recordings. With a scenario or a bundle, they are the simulator's.
 
+use super::format::ProtocolRecordings;
 use crate::definition::ProtocolDefinition;
-use crate::simulation::{ProtocolTraffic, SimulationSpec};
 use clap::{Args, Parser};
 use seedfast_campaign::duration;
 use seedfast_campaign::options::{OtlpArgs, Until};
 use seedfast_campaign::text::Console;
 use seedfast_campaign::user_error::UserError;
+use seedfast_protocol_core::simulation::{ProtocolTraffic, SimulationSpec};
 use seedfast_replay::{
     DiagramRequest, RecordingFormat, Selection, TraceRequest, export_traces, find, replay_all, show,
 };
@@ -140,7 +141,7 @@ impl RecordingCommand {
         for path in &common.paths {
             paths.extend(recordings_at(path, name)?);
         }
-        let format: Arc<dyn RecordingFormat> = Arc::new(definition.clone());
+        let format: Arc<dyn RecordingFormat> = Arc::new(ProtocolRecordings(definition.clone()));
         match self {
             Self::Replay { until, verbose, kind, .. } => {
                 let selection = Selection { until, is_verbose: verbose, words: kind };

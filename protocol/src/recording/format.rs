@@ -1,9 +1,9 @@
 //! Creates a node as the header of its recording describes it.
 
 use super::causes::ReplayedUses;
-use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition, Refounding, take_task_panic};
-use crate::simulation::host::deep::with_nesting;
-use crate::simulation::host::lines::with_lines;
+use crate::definition::{NodeOrigin, ProtocolDefinition, refounding_from, served_config, take_task_panic};
+use seedfast_protocol_core::simulation::host::deep::with_nesting;
+use seedfast_protocol_core::simulation::host::lines::with_lines;
 use seedfast_replay::{RecordingFormat, RecordingOrigin, ReplaySubject};
 use seedfast_runtime::recording::ProtocolHeader;
 use seedfast_typed::Nesting;
@@ -14,9 +14,13 @@ use {seedfast_replay::CrashInterceptor, seedfast_runtime_real::CrashDelay};
 
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
-impl RecordingFormat for ProtocolDefinition {
+/// The recordings of one protocol.
+pub(super) struct ProtocolRecordings(pub(super) ProtocolDefinition);
+
+impl RecordingFormat for ProtocolRecordings {
     fn subject(&self, header: &[u8]) -> Result<ReplaySubject, String> {
-        let name = self.name;
+        let definition = &self.0;
+        let name = definition.name;
         let Some(header) = ProtocolHeader::decode(header)? else {
             return Err(format!("it is a recording of seedfast-kv, not of `{name}`: use `seedfast replay`"));
         };
@@ -39,16 +43,16 @@ impl RecordingFormat for ProtocolDefinition {
             ));
         }
         let size = nodes.iter().count();
-        self.check_size(size).map_err(|_| {
-            format!("its cluster has {size} nodes, and `{name}` now has {}: replay it with the code that recorded it", self.size())
+        definition.check_size(size).map_err(|_| {
+            format!("its cluster has {size} nodes, and `{name}` now has {}: replay it with the code that recorded it", definition.size())
         })?;
         let mut rows = vec![("recorded by", format!("{name} with seedfast {release}"))];
-        let other_build = if !self.settings.keys().copied().eq(settings.keys()) {
+        let other_build = if !definition.settings.keys().copied().eq(settings.keys()) {
             Some("it had other settings than this one".to_owned())
         } else {
             (release != RELEASE).then(|| format!("it had seedfast {release}, and this one has {RELEASE}"))
         };
-        for (name, setting) in &self.settings {
+        for (name, setting) in &definition.settings {
             let remark =
                 if settings.contains_key(*name) { "" } else { " (the default: it was not recorded)" };
             let value = settings.entry((*name).to_owned()).or_insert(setting.default);
@@ -59,10 +63,9 @@ impl RecordingFormat for ProtocolDefinition {
             false if nodes.contains(node) => NodeOrigin::Founder,
             false => NodeOrigin::Spare,
         };
-        let recorded = if release == "0.1.5" { self.clone() } else { self.with_inner_kinds() };
-        let refounding = refounding.map(|(number, source)| Refounding { number, source });
-        let config =
-            NodeConfig { origin, refounding, node, nodes, present_members, settings, has_transport: true };
+        let recorded = if release == "0.1.5" { definition.clone() } else { definition.with_inner_kinds() };
+        let refounding = refounding.map(|(number, source)| refounding_from(number, source));
+        let config = served_config(node, nodes, present_members, origin, refounding, settings);
         let uses = Rc::new(ReplayedUses::default());
         // The statement may have been added or removed since, which must not change the outputs.
         let nesting = Nesting::deep_if(has_deep_values);
@@ -70,7 +73,7 @@ impl RecordingFormat for ProtocolDefinition {
         let process = quietly(|| with_nesting(nesting, create))
             .map_err(|why| format!("its node cannot be created: {why}"))?;
         let origin = RecordingOrigin { cluster, node, incarnation, rows, warning: None, other_commit: None };
-        let take_fatal_panic = if self.allows_caught_panics { || None } else { take_task_panic };
+        let take_fatal_panic = if definition.allows_caught_panics { || None } else { take_task_panic };
         let likely_causes = Box::new(move || uses.likely_causes(other_build.as_deref()));
         Ok(ReplaySubject { process, origin, take_fatal_panic, likely_causes })
     }

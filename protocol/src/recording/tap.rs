@@ -1,6 +1,6 @@
 //! Records the turns of a node that serves.
 
-use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition};
+use crate::definition::{NodeConfig, NodeOrigin, ProtocolDefinition, settings_of};
 use seedfast_boundary::{ClusterId, Input, Now, OperationId, Output, Step};
 use seedfast_node::record::{Tape, WatchedRecorder};
 use seedfast_runtime::recording::ProtocolHeader;
@@ -22,7 +22,7 @@ impl RecordingTap {
         cluster: ClusterId,
         config: &NodeConfig,
     ) -> Self {
-        let NodeConfig { node, nodes, settings, .. } = config.clone();
+        let NodeConfig { node, nodes, .. } = *config;
         let Some(tape) = tape else { return Self::default() };
         let header = ProtocolHeader {
             protocol: definition.name.into(),
@@ -36,7 +36,7 @@ impl RecordingTap {
             has_lost_data: config.origin == NodeOrigin::LostData,
             refounding: config.refounding.map(|refounding| (refounding.number, refounding.source)),
             has_deep_values: definition.nesting == Nesting::Deep,
-            settings,
+            settings: settings_of(config).clone(),
         };
         RecordingTap { recorder: Some(WatchedRecorder::new(&header.encode(), tape)), pending: Vec::new() }
     }

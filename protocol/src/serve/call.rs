@@ -43,7 +43,8 @@ pub(crate) fn call<S: TypedService>(
         CallError::Forbidden(_) => ExitError::forbidden(format!(
             "{error}; serve the nodes with such a file, and name it here with --password-file"
         )),
-        CallError::InDoubt(_) => ExitError::in_doubt(error.to_string()),
+        // Only the kinds above rule out an effect.
+        _ => ExitError::in_doubt(error.to_string()),
     })?;
     if options.verbose {
         let _ = writeln!(io::stderr(), "node {} responded", client.node().0);

@@ -9,7 +9,7 @@
 use super::members::{self, LOCAL_NAME};
 use super::options::{DeviceArgs, FormatNodeArgs};
 use super::{addresses, incarnation, join};
-use crate::definition::{NodeOrigin, ProtocolDefinition, Refounding};
+use crate::definition::{NodeOrigin, ProtocolDefinition, Refounding, refounding_from};
 use crate::stack::book::ClusterBook;
 use seedfast_boundary::{ClusterId, Geometry, NodeId};
 use seedfast_node::cluster::Cluster;
@@ -268,7 +268,7 @@ impl NodeIdentity {
             format = if generation.intent.is_some() { 4 } else { 3 };
             further += &format!("{generation}from a backup: {is_restored}\n");
         }
-        if let Some(Refounding { number, source: NodeId(source) }) = refounding {
+        if let Some(Refounding { number, source: NodeId(source), .. }) = refounding {
             further += &format!("refounding: {number} {source}\n");
         }
         let name = name.as_ref().map(|name| format!("name: {name}\n")).unwrap_or_default();
@@ -309,7 +309,7 @@ impl NodeIdentity {
             refounding: match field("refounding") {
                 Some(words) => {
                     let (number, source) = words.split_once(' ')?;
-                    Some(Refounding { number: number.parse().ok()?, source: parse_node(source)? })
+                    Some(refounding_from(number.parse().ok()?, parse_node(source)?))
                 }
                 None => None,
             },

@@ -7,7 +7,7 @@ use super::addresses::check_declared;
 use super::data::{InitialState, JoinedNode, NodeIdentity};
 use super::members;
 use super::options::FormatNodeArgs;
-use crate::client::{BlockingRuntime, ConnectFailure, ExpectedCluster, NodeDialer, SurveyReply};
+use crate::client::{BlockingRuntime, ConnectFailure, ExpectedCluster, NodeDialer, SurveyReply, ask_node};
 use crate::definition::{NodeOrigin, ProtocolDefinition};
 use crate::retry::ATTEMPT_TIMEOUT;
 use crate::stack::introduction::NodeIntroduction;
@@ -119,7 +119,7 @@ impl JoinArgs {
     ) -> Vec<Result<SurveyReply, ConnectFailure>> {
         let timeout = self.timeout.min(ATTEMPT_TIMEOUT.into());
         let ask = |address: &String| {
-            let (node, found) = dialer.ask(address, timeout, timeout)?;
+            let (node, found) = ask_node(dialer, address, timeout, timeout)?;
             Ok(SurveyReply { address: address.clone(), node, found })
         };
         thread::scope(|scope| {
@@ -167,7 +167,7 @@ pub(super) fn prepare(
     for known in book.entries.iter().filter_map(|(node, entry)| member_at(*node, &entry.address)) {
         if (known.node == *id || new.as_ref().is_some_and(|new| new.shares_address(&known)))
             && let Ok((node, other)) =
-                dialer.ask(&known.clients.to_string(), running.timeout, ATTEMPT_TIMEOUT.into())
+                ask_node(&dialer, &known.clients.to_string(), running.timeout, ATTEMPT_TIMEOUT.into())
             && (node, other.cluster) == (known.node, found.cluster)
             && found.lineage.relation(&other.lineage) == LineageRelation::Same
         {

@@ -10,7 +10,7 @@ use super::options::ServeNodeArgs;
 use super::process::{HostedProcess, SharedProcess};
 use super::shapes::PeerDifferences;
 use super::{founding, monitor, panics, shapes};
-use crate::definition::{NodeConfig, ProtocolDefinition};
+use crate::definition::{NodeConfig, ProtocolDefinition, served_config, settings_of};
 use crate::recording::RecordingTap;
 use crate::stack::backup::{SnapshotControl, SnapshotDevice, SnapshotLimits};
 use crate::stack::{self, ClientFrontEnd, NodeRoster, greeting};
@@ -117,15 +117,7 @@ impl ServedNode {
         FixedValues::of(&definition, &settings).check_stored(&data)?;
         let known = KnownAddresses::resolve(&definition, &identity, &data, &options)?;
         let (origin, node, nodes) = (identity.origin(), identity.node, identity.members.voters());
-        let config = NodeConfig {
-            origin,
-            refounding: identity.refounding,
-            node,
-            nodes,
-            present_members: known.members(),
-            settings,
-            has_transport: true,
-        };
+        let config = served_config(node, nodes, known.members(), origin, identity.refounding, settings);
         Ok(ServedNode {
             definition,
             config,
@@ -174,7 +166,7 @@ impl ServedNode {
     }
 
     fn fixed_values(&self) -> FixedValues {
-        FixedValues::of(&self.definition, &self.config.settings)
+        FixedValues::of(&self.definition, settings_of(&self.config))
     }
 
     fn backups(&self, host: &NodeHost, roster: NodeRoster<SecureRuntime>) -> NodeBackups {
@@ -286,7 +278,7 @@ impl ServerProgram for ServedNode {
             peers,
             clients,
             metrics,
-            settings = ?self.config.settings,
+            settings = ?settings_of(&self.config),
             "listening"
         );
         let runtime = health.host.runtime();

@@ -41,7 +41,7 @@ pub(super) fn install_hook() {
     let wants_backtrace = env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
     panic::set_hook(Box::new(move |info| {
         #[cfg(feature = "tokio-node")]
-        crate::tokio_node::refusals::observe_panic(info);
+        seedfast_protocol_core::tokio_node::refusals::observe_panic(info);
         let place = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
         if wants_backtrace || cfg!(panic = "abort") || thread::current().id() != owner {
             // The previous hook would print the message as it is.

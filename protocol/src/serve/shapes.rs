@@ -5,11 +5,11 @@
 
 use super::fixed::FixedValues;
 use crate::definition::ProtocolDefinition;
-use crate::types::ADVICE;
 use seedfast_boundary::NodeId;
 use seedfast_node::exit_error::ExitError;
 use seedfast_node::identity::{IdentityFormat, UnusableIdentity, with_checksum};
 use seedfast_node::security::SecureRuntime;
+use seedfast_protocol_core::types::ADVICE;
 use seedfast_runtime::check_announcements;
 use seedfast_runtime::transport::Mesh;
 use seedfast_typed::TypeShapes;

@@ -317,8 +317,11 @@ fn the_guide_shows_compiled_code() {
     let guide = include_str!("../../../docs/protocols/tokio.md");
     // The example `tickets` checks the last section.
     let (guide, _) = guide.split_once("## Async code without Tokio").expect("the guide has the section");
-    let counter = include_str!("../../src/tokio_node/log.rs").replace("///         ", "");
-    let echo = include_str!("../../src/tokio_node/net/mod.rs").replace("//! ", "").replace("//!", "");
+    let counter =
+        include_str!("../../../crates/protocol-core/src/tokio_node/log.rs").replace("///         ", "");
+    let echo = include_str!("../../../crates/protocol-core/src/tokio_node/net/mod.rs")
+        .replace("//! ", "")
+        .replace("//!", "");
     let sources = [include_str!("../../../examples/tokio/src/bin/chitchat/main.rs"), &counter, &echo];
     for block in guide.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
         assert!(sources.iter().any(|source| source.contains(block)), "{block}");

@@ -66,7 +66,9 @@ fn each_room_of_campaign_uses_only_those_before_it() {
 #[test]
 fn the_plan_of_a_protocol_uses_only_its_statements() {
     let found = lines(rust(), |name, code| {
-        let file = name.strip_prefix("protocol/src/").filter(|file| file.starts_with("simulation/plan/"));
+        let file = name
+            .strip_prefix("crates/protocol-core/src/")
+            .filter(|file| file.starts_with("simulation/plan/"));
         file.is_some_and(|file| points_upwards("simulation/statements simulation/plan", file, code))
     });
     none(found, "put what the run needs into the plan, and read it there");

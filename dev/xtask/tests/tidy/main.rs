@@ -218,8 +218,8 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
         let belongs = [
             "runtime-real/src/sys_",
             "crates/linux/src/job/sys_",
-            "protocol/src/sys_",
-            "protocol/src/simulation/run/host/sys_",
+            "crates/protocol-core/src/sys_",
+            "crates/protocol-core/src/simulation/run/host/sys_",
             "crates/kernel/src/platform/sys_",
             "crates/kernel/src/platform/function/sys_",
             "crates/kernel/src/platform/executable/sys_",
@@ -233,7 +233,7 @@ fn unsafe_code_is_only_in_the_modules_for_system_calls() {
     };
     none(
         lines(rust(), outside),
-        "unsafe code is allowed only in the files sys_*.rs of runtime-real, linux and protocol",
+        "unsafe code is allowed only in the files sys_*.rs of runtime-real, linux and protocol-core",
     );
 }
 
@@ -260,9 +260,15 @@ fn core_and_sim_use_no_clock_thread_random_map_or_float() {
         ["HashMap", "HashSet", "RandomState", "SystemTime", "thread_rng", "from_os_rng", "f32", "f64"];
     let found = lines(
         files(|name| {
-            ["crates/boundary/src/", "crates/runtime/src/", "core/src/", "protocol/src/log/", "sim/src/"]
-                .iter()
-                .any(|place| name.starts_with(place))
+            [
+                "crates/boundary/src/",
+                "crates/runtime/src/",
+                "core/src/",
+                "crates/protocol-core/src/log/",
+                "sim/src/",
+            ]
+            .iter()
+            .any(|place| name.starts_with(place))
                 && name.ends_with(".rs")
         }),
         |_, code| {

@@ -15,7 +15,7 @@ use crate::platform::{SystemCall, pseudo};
 use std::ffi::c_void;
 use std::ptr;
 
-// Under fat LTO, `seedfast-protocol` finds this mark, and leaves out its weak definitions of some of these names.
+// Under fat LTO, `seedfast-protocol-core` finds this mark, and leaves out its weak definitions of some of these names.
 std::arch::global_asm!(".set .Lseedfast_kernel_names, 1");
 
 pub(crate) type LibcFunction = unsafe extern "C" fn(usize, usize, usize, usize, usize, usize) -> i64;
