@@ -27,3 +27,17 @@ pub fn load_scenario_file(name: &str) -> Result<&'static dyn Scenario, (UserErro
         (error, start)
     })
 }
+
+/// Makes the stamp of the calling crate a part of the identity of each executable that links the crate.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! register_stamp {
+    () => {
+        $crate::stamp::submit!($crate::stamp::BuildStamp {
+            commit: env!("SEEDFAST_COMMIT"),
+            dirty: env!("SEEDFAST_DIRTY"),
+            sources: env!("SEEDFAST_SOURCES"),
+            lock: env!("SEEDFAST_LOCK"),
+        });
+    };
+}

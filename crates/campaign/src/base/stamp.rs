@@ -1,7 +1,7 @@
 //! The stamps of the products in this executable, which their build scripts have made with `seedfast-stamp`.
 //!
 //! This crate lies below the products, and would be recompiled for each of them if it watched their sources. So each
-//! registers its own stamp before `main`. A call at run time would not do: the identity of an executable would depend on
+//! calls `register_stamp!`, which acts before `main`. A call at run time would not do: the identity of an executable would depend on
 //! which of its tests starts first, and a new process would then take a bundle for that of another build.
 
 #[doc(hidden)]
@@ -10,43 +10,28 @@ pub use inventory::submit;
 /// The variables that `seedfast-stamp` has set for a crate.
 #[doc(hidden)]
 #[derive(Debug)]
-pub struct SourceStamp {
+pub struct BuildStamp {
     pub commit: &'static str,
     pub dirty: &'static str,
     pub sources: &'static str,
     pub lock: &'static str,
 }
 
-inventory::collect!(SourceStamp);
+inventory::collect!(BuildStamp);
 
-/// Makes the stamp of the calling crate a part of the identity of each executable that links the crate.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! register_stamp {
-    () => {
-        $crate::stamp::submit!($crate::own_stamp!());
-    };
-}
-
-/// Expands to the stamp of the calling crate.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! own_stamp {
-    () => {
-        $crate::stamp::SourceStamp {
-            commit: env!("SEEDFAST_COMMIT"),
-            dirty: env!("SEEDFAST_DIRTY"),
-            sources: env!("SEEDFAST_SOURCES"),
-            lock: env!("SEEDFAST_LOCK"),
-        }
-    };
-}
+/// The stamp of the crates that all products share.
+static SHARED: BuildStamp = BuildStamp {
+    commit: env!("SEEDFAST_COMMIT"),
+    dirty: env!("SEEDFAST_DIRTY"),
+    sources: env!("SEEDFAST_SOURCES"),
+    lock: env!("SEEDFAST_LOCK"),
+};
 
 /// Returns the stamps of all products in a fixed order, or else that of this crate, which each of them includes.
-pub(crate) fn linked() -> Vec<&'static SourceStamp> {
-    let mut stamps: Vec<_> = inventory::iter::<SourceStamp>().collect();
+pub(crate) fn linked() -> Vec<&'static BuildStamp> {
+    let mut stamps: Vec<_> = inventory::iter::<BuildStamp>().collect();
     if stamps.is_empty() {
-        stamps.push(&own_stamp!());
+        stamps.push(&SHARED);
     }
     stamps.sort_by_key(|stamp| stamp.sources);
     stamps
