@@ -26,8 +26,10 @@ use super::record::{Exclusion, IdentityRecord};
 use super::tail::HistoryTail;
 use crate::id::{NodeId, PeerSet};
 use crate::runtime::Runtime;
+use crate::time::Duration;
 use crate::transport::mesh::claims::{PeerVerdict, PositionSink, ScreenedPeer};
 use crate::transport::mesh::directory::MeshControl;
+use crate::transport::mesh::heartbeat::silent_peers;
 use crate::transport::{JournalId, Mesh};
 use alloc::boxed::Box;
 use alloc::format;
@@ -41,6 +43,10 @@ use forming::FormingProgress;
 use readmission::ReadmissionProgress;
 use sentences::{explain_bare_majority, explain_readmitted};
 use storing::{PendingWrite, RecordWrites};
+
+/// The silence after which a claim no longer states a peer as connected. The streams of a machine that has lost its power
+/// stay open, and a readmitted node would wait for that one.
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// Begins to store a record durably, and returns whether that has succeeded.
 pub type RecordStore = Box<dyn Fn(IdentityRecord) -> Pin<Box<dyn Future<Output = bool>>>>;
@@ -138,7 +144,7 @@ impl<R: Runtime> IdentityGuard<R> {
             exclusion: record.exclusion.clone(),
             readmission: record.readmission,
             members: record.members,
-            connected: self.mesh.view().connected_peers(),
+            connected: self.mesh.view().connected_peers().and_not(silent_peers(&self.mesh.view(), MAX_PAUSE)),
             seen: record.seen.clone(),
         }
     }
