@@ -168,7 +168,8 @@ pub fn readmit(options: &ReadmitArgs) -> Result<String, ExitError> {
             record.accept_loss();
             format!(
                 "{at}: its node goes on with the majority in which it has run since, without the writes that it has lost: \
-                 readmit the others of those, and replace each member that has seen the lost writes"
+                 if the other members serve, replace this node instead; otherwise readmit the others of that majority, and \
+                 replace each member that has seen the lost writes"
             )
         }
         Exclusion::Reverted { .. } if options.accept_loss => {

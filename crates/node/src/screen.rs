@@ -9,7 +9,7 @@ use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{ClusterId, PeerSet, one_line};
 use seedfast_runtime::identity::{IdentityClaim, IdentityGuard};
 use seedfast_runtime::journal::DeviceOrigin;
-use seedfast_runtime::transport::{JournalId, Mesh};
+use seedfast_runtime::transport::{JournalId, Mesh, Refused};
 use seedfast_runtime::{PeerScreen, PeerVerdict, PositionSink, ScreenedPeer, screen_peers};
 use std::path::{self, Path};
 use std::rc::Rc;
@@ -100,7 +100,7 @@ impl PeerScreen for ReplicaScreen {
         }
     }
 
-    fn confirm(&self, peer: &ScreenedPeer<'_>) -> Option<PositionSink> {
+    fn confirm(&self, peer: &ScreenedPeer<'_>) -> Result<Option<PositionSink>, Refused> {
         self.guard.confirm(peer)
     }
 }

@@ -30,7 +30,7 @@ use seedfast_runtime::identity::{
 };
 use seedfast_runtime::journal::DeviceOrigin;
 use seedfast_runtime::runtime::Runtime;
-use seedfast_runtime::transport::{JournalId, Mesh};
+use seedfast_runtime::transport::{JournalId, Mesh, Refused};
 use seedfast_runtime::{
     MeshControl, PeerScreen, PeerVerdict, PositionSink, ScreenedPeer, screen_peers, supersedes,
 };
@@ -294,7 +294,7 @@ impl<R: Runtime> PeerScreen for NodeScreen<R> {
         }
     }
 
-    fn confirm(&self, peer: &ScreenedPeer<'_>) -> Option<PositionSink> {
+    fn confirm(&self, peer: &ScreenedPeer<'_>) -> Result<Option<PositionSink>, Refused> {
         self.guard.confirm(peer)
     }
 
@@ -324,6 +324,9 @@ mod tests {
         assert!(claim.identity.lineage.generation.is_some() && claim.has_stored_book);
         assert_eq!(claim.encode(), stored);
         let with_history = include_str!("../../../../protocol/tests/fixtures/claim-of-transport-5");
-        assert_eq!(NodeClaim::parse(with_history).expect("a claim").encode(), with_history);
+        let with_forks = include_str!("../../../../protocol/tests/fixtures/claim-with-forks");
+        for stored in [with_history, with_forks] {
+            assert_eq!(NodeClaim::parse(stored).expect("a claim").encode(), stored);
+        }
     }
 }

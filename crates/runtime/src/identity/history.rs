@@ -61,6 +61,11 @@ pub struct DirectoryHistory {
     quorate: u64,
 }
 
+/// Whether a readmission has skipped `number` between two consecutive starts.
+pub(super) fn is_in_gap(number: u64, before: u64, after: u64) -> bool {
+    before < number && number < after && after - before > ACCEPTED_GAP
+}
+
 impl HistoryMark {
     /// The number of words of a mark as text.
     pub(super) const WORDS: usize = 4;
@@ -198,9 +203,7 @@ impl DirectoryHistory {
 
     /// Whether this is the number of a lost start, which a readmission has skipped and not forgotten.
     fn has_skipped(&self, number: u64) -> bool {
-        self.starts.array_windows().any(|[before, after]| {
-            (before.number..after.number).contains(&number) && after.number - before.number > ACCEPTED_GAP
-        })
+        self.starts.array_windows().any(|[before, after]| is_in_gap(number, before.number, after.number))
     }
 
     /// Skips the numbers of all lost starts, of which one was `seen`. Returns the last number that it skips.

@@ -7,7 +7,7 @@
 //! ```
 
 use super::fields::parse_hex;
-use super::history::{HistoryMark, RecordedStart, UNKNOWN_END};
+use super::history::{HistoryMark, RecordedStart, UNKNOWN_END, is_in_gap};
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -65,6 +65,16 @@ impl HistoryTail {
         Some(StartProgress { id: start.id, position: start.end.unwrap_or(UNKNOWN_END), has_ended: true })
     }
 
+    fn numbers(&self) -> impl Iterator<Item = u64> {
+        self.earlier.iter().map(|start| start.number).chain([self.mark.start])
+    }
+
+    /// Whether this history was readmitted without the latest start of `other`.
+    fn has_skipped(&self, other: &HistoryTail) -> bool {
+        let mut pairs = self.numbers().zip(self.numbers().skip(1));
+        pairs.any(|(before, after)| is_in_gap(other.mark.start, before, after))
+    }
+
     /// Whether neither can continue the other. A tail that is only behind may be the late claim of an ended process.
     pub(super) fn has_forked_from(&self, other: &HistoryTail) -> bool {
         let differs = |number| {
@@ -72,8 +82,8 @@ impl HistoryTail {
                 own.id != theirs.id || own.outlasts(theirs) || theirs.outlasts(own)
             })
         };
-        let mut numbers = other.earlier.iter().map(|start| start.number).chain([other.mark.start]);
-        self.mark.directory == other.mark.directory && numbers.any(differs)
+        self.mark.directory == other.mark.directory
+            && (other.numbers().any(differs) || self.has_skipped(other) || other.has_skipped(self))
     }
 
     /// Whether one has the latest start of the other. Otherwise they may have forked without showing it.
@@ -115,7 +125,10 @@ impl HistoryTail {
     pub(super) fn extend(&mut self, other: &HistoryTail) {
         let served = self.served.max(other.served);
         let is_abandoned = self.mark.start == other.mark.start && (self.is_abandoned || other.is_abandoned);
-        if other.mark.follows(&self.mark) {
+        if self.mark.start == other.mark.start && other.served.is_none() {
+            // A peer of 0.2.0 reports only the mark, which must not erase the rest.
+            self.mark.position = self.mark.position.max(other.mark.position);
+        } else if other.mark.follows(&self.mark) {
             self.clone_from(other);
         }
         self.served = self.served.and(served);
@@ -125,6 +138,11 @@ impl HistoryTail {
     /// Whether the node would store that its latest start has served, and this tail does not state that yet.
     pub(super) fn is_unserved(&self) -> bool {
         self.served.is_some_and(|served| served < self.mark.start)
+    }
+
+    /// Whether the latest start has been in a majority that has completed a request.
+    pub(super) fn is_served(&self) -> bool {
+        self.served.is_some_and(|served| served >= self.mark.start)
     }
 
     pub(super) fn parse(text: &str) -> Option<Self> {

@@ -240,6 +240,24 @@ fn a_request_before_the_fork_does_not_count_against_a_witness_of_0_2_0() {
 }
 
 #[test]
+fn a_mark_of_0_2_0_shows_a_fork_from_a_history_that_was_readmitted_without_it() {
+    let (mut record, lost) = readmitted();
+    record.run_with(PeerSet::one(NodeId(1)));
+    let own = record.history.tail(0).unwrap();
+    let bare = |mark: HistoryMark| HistoryTail::parse(&mark.to_string()).unwrap();
+    assert_eq!([own.divergence(&bare(lost)), bare(lost).divergence(&own)], [tail::Divergence::Served; 2]);
+    assert!(!own.has_forked_from(&bare(begun().mark(0).unwrap())));
+}
+
+#[test]
+fn a_later_position_from_a_peer_of_0_2_0_erases_nothing() {
+    let mut seen = continued(100, 50, "s-");
+    let expected = HistoryTail { mark: HistoryMark { position: 60, ..seen.mark }, ..seen.clone() };
+    seen.extend(&HistoryTail::parse(&expected.mark.to_string()).unwrap());
+    assert_eq!(seen, expected);
+}
+
+#[test]
 fn a_mark_without_earlier_starts_overlaps_only_a_tail_that_has_its_start() {
     let bare = HistoryTail::parse(&continued(100, 50, "ss").mark.to_string()).unwrap();
     let lost = continued(200, 50, "s");

@@ -149,6 +149,25 @@ fn a_readmitted_node_waits_for_an_intact_member_that_only_pauses() {
     site.assert_writes_survive([1, 2, 0]);
 }
 
+#[test]
+fn a_readmitted_node_rejoins_only_after_a_lagging_member_has_caught_up() {
+    let mut site = with_lagging_node();
+    site.start(&[0, 2]);
+    site.put(2, 6);
+    site.await_stored(2, "served: 3");
+    site.nodes.kill(&[0]);
+    site.swap(&[0], "backup", "lost");
+    site.start(&[0]);
+    site.await_stored(0, "excluded: reverted");
+    site.nodes.kill(&[0]);
+    site.expect("readmit --data raft-data/node-0 --accept-loss", 0, "takes part again");
+    site.start(&[1, 0]);
+    site.await_reason("rejoins once the nodes [1, 2] have completed a request");
+    site.put(3, 7);
+    site.assert_writes_survive([1, 2, 0]);
+    site.assert_value(2, Some(6));
+}
+
 /// Returns a stopped site whose nodes 0 and 1 have been readmitted. Node 2 has a checkpoint that they lack.
 fn with_readmitted_majority() -> Site {
     let mut site = after_lost_start();

@@ -86,7 +86,7 @@ fn a_forked_cluster_is_restored_from_the_side_that_has_gone_on() {
 }
 
 #[test]
-fn founders_that_have_started_are_told_of_an_absent_one() {
+fn an_absent_founder_is_named_to_those_that_have_started() {
     let mut site = Site::unformatted();
     site.format(&ALL, "");
     site.start(&[0, 1]);
@@ -129,7 +129,32 @@ fn a_late_founder_votes_once_it_has_met_all_that_were_present() {
 }
 
 #[test]
-fn a_late_founder_is_told_that_another_is_lost() {
+fn a_readmitted_node_does_not_wait_for_a_late_founder_that_waits_for_it() {
+    let mut site = Site::unformatted();
+    site.format(&[0, 1], " --absent 2");
+    site.start(&[0, 1]);
+    site.put(1, 5);
+    site.nodes.kill(&[0]);
+    site.shell("mkdir backup; cp -a raft-data/node-0 backup");
+    site.start(&[0]);
+    site.put(2, 6);
+    site.await_seen(1, 0);
+    site.nodes.kill(&[0]);
+    site.swap(&[0], "backup", "lost");
+    site.start(&[0]);
+    site.await_stored(0, "excluded: reverted");
+    site.nodes.kill(&[0]);
+    site.expect("readmit --data raft-data/node-0 --accept-loss", 0, "takes part again");
+    site.format(&[2], "");
+    site.start(&[2]);
+    site.await_reason("votes only after it has met [0]");
+    site.start(&[0]);
+    site.assert_value(2, Some(6));
+    site.assert_writes_survive([1, 2, 0]);
+}
+
+#[test]
+fn a_lost_founder_is_named_to_a_late_one() {
     let mut site = with_late_founder();
     site.nodes.kill(&[2]);
     site.nodes.start_with(2, &["--absent", "1"]);

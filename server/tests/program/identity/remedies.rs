@@ -251,7 +251,7 @@ fn a_late_founder_votes_once_it_has_met_all_that_were_present() {
 }
 
 #[test]
-fn a_late_founder_is_told_that_another_is_lost() {
+fn a_lost_founder_is_named_to_a_late_one() {
     let mut cluster = with_late_founder();
     cluster.kill(2);
     serve_without(&mut cluster, 2, "2");

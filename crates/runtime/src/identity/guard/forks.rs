@@ -131,8 +131,9 @@ impl<R: Runtime> IdentityGuard<R> {
         };
         if former != subject {
             // Streams from before the fork was known would carry frames for as long as they last.
-            let is_connected = subject.is_some() && self.mesh.view().connected_peers().contains(peer);
-            self.writes.has_outdated_streams.update(|is_outdated| is_outdated || is_connected);
+            if subject.is_some() && self.mesh.view().connected_peers().contains(peer) {
+                self.renew_streams();
+            }
             self.schedule(PendingWrite::Immediate);
             self.announce_change();
         }

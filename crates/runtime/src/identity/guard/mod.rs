@@ -22,7 +22,7 @@ mod storing;
 use super::claim::IdentityClaim;
 use super::history::HistoryMark;
 use super::lineage::{ClusterLineage, LineageRelation};
-use super::record::{Exclusion, IdentityRecord};
+use super::record::{Exclusion, IdentityRecord, Readmission};
 use super::tail::HistoryTail;
 use crate::id::{NodeId, PeerSet};
 use crate::runtime::Runtime;
@@ -30,7 +30,7 @@ use crate::time::Duration;
 use crate::transport::mesh::claims::{PeerVerdict, PositionSink, ScreenedPeer};
 use crate::transport::mesh::directory::MeshControl;
 use crate::transport::mesh::heartbeat::silent_peers;
-use crate::transport::{JournalId, Mesh};
+use crate::transport::{JournalId, Mesh, Refused};
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::rc::Rc;
@@ -221,10 +221,12 @@ impl<R: Runtime> IdentityGuard<R> {
             self.note_running_peer(peer, claim);
             return PeerVerdict::Refuse(explain_readmitted(self.node));
         }
-        match claim.readmission {
-            Some(theirs) if theirs.is_waiting() => PeerVerdict::Refuse(explain_readmitted(peer)),
-            _ if !self.may_run_with(peer) => PeerVerdict::Refuse(explain_bare_majority(self.node, peer)),
-            Some(_) | None => PeerVerdict::Accept,
+        if claim.readmission.is_some_and(Readmission::is_waiting) {
+            return PeerVerdict::Refuse(explain_readmitted(peer));
+        }
+        match self.own_companions().filter(|companions| !companions.contains(peer)) {
+            Some(companions) => PeerVerdict::Refuse(explain_bare_majority(self.node, companions, peer)),
+            None => PeerVerdict::Accept,
         }
     }
 
@@ -242,20 +244,21 @@ impl<R: Runtime> IdentityGuard<R> {
     }
 
     /// Records the mark of a peer that has accepted this node's claim. Returns what takes the later positions of that start.
-    pub fn confirm(self: &Rc<Self>, peer: &ScreenedPeer<'_>) -> Option<PositionSink> {
+    ///
+    /// # Errors
+    /// A fork keeps the two apart.
+    pub fn confirm(self: &Rc<Self>, peer: &ScreenedPeer<'_>) -> Result<Option<PositionSink>, Refused> {
         let node = peer.hello.from;
         // The mark of an impostor, or of a replacement that never votes, must not displace that of the member.
         if self.journal_of(node).is_some_and(|recorded| recorded != peer.journals.own) {
-            return None;
+            return Ok(None);
         }
-        let claim = IdentityClaim::parse(peer.claim)?;
-        let tail = claim.tail.as_ref()?;
+        let Some(claim) = IdentityClaim::parse(peer.claim) else { return Ok(None) };
+        let Some(tail) = &claim.tail else { return Ok(None) };
         // This node may have taken the side of another peer since it judged the claim.
         if let Some(subject) = self.fork_with(node, &claim) {
-            self.writes.has_outdated_streams.set(true);
-            self.schedule(PendingWrite::Immediate);
             self.set_fork(node, Some(subject));
-            return None;
+            return Err(Refused::Conflict(node));
         }
         self.record.borrow_mut().history.note_peer();
         self.see_peer(node, tail, &claim);
@@ -267,11 +270,11 @@ impl<R: Runtime> IdentityGuard<R> {
             self.note_meeting(node, &claim);
         }
         let (guard, mark) = (Rc::downgrade(self), tail.mark);
-        Some(Box::new(move |position| {
+        Ok(Some(Box::new(move |position| {
             if let Some(guard) = guard.upgrade() {
                 guard.see_position(node, HistoryMark { position, ..mark });
             }
-        }))
+        })))
     }
 
     /// Whether the node takes no part until an operator readmits it.
@@ -358,7 +361,7 @@ impl<R: Runtime> IdentityGuard<R> {
         if !self.is_excluded() {
             self.record.borrow_mut().exclusion = Some(exclusion);
             // The peers learn the cause from the next claim, and no longer count on this node.
-            self.writes.has_outdated_streams.set(true);
+            self.renew_streams();
             self.schedule(PendingWrite::Immediate);
             self.announce_change();
         }

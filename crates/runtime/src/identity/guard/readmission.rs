@@ -6,6 +6,7 @@
 //! | it meets | it |
 //! |---|---|
 //! | a readmitted node that has chosen it | runs with the majority of that one |
+//! | a majority of intact members, of which one may lack what the others have | waits until they are connected, or have completed a request |
 //! | a majority of intact members | rejoins, and accepts all peers: each majority has a member that has lost nothing |
 //! | an intact member that is connected to one which it has not met | waits, because it would have to refuse that one |
 //! | a majority only with itself, or with other readmitted nodes | runs with exactly one majority, and refuses any other witness |
@@ -16,7 +17,7 @@
 
 use super::{IdentityGuard, PendingWrite};
 use crate::id::{NodeId, PeerSet};
-use crate::identity::IdentityClaim;
+use crate::identity::{HistoryTail, IdentityClaim};
 use crate::runtime::Runtime;
 use crate::time::{Duration, Instant};
 use crate::transport::Limits;
@@ -63,6 +64,8 @@ pub(super) enum ReadmissionStep {
     AwaitMembers(PeerSet),
     /// These members are connected to others, so they only pause, or lack a link to this node.
     AwaitContact(PeerSet),
+    /// These intact members are not connected to each other.
+    AwaitLinks(PeerSet),
     /// This majority has to complete a request.
     AwaitRequest(PeerSet),
 }
@@ -70,6 +73,25 @@ pub(super) enum ReadmissionStep {
 /// Returns the peers of a node's bare majority, unless that has completed a request.
 fn companions(claim: &IdentityClaim) -> Option<PeerSet> {
     claim.readmission?.only_peers(claim.tail.as_ref()?.served?)
+}
+
+/// Decides whether a node may rejoin these intact members, which are a majority. With one that lags behind, it could
+/// decide anew what another holds as decided.
+fn step_beside_intact(intact: &[(NodeId, &IdentityClaim)], majority: usize) -> ReadmissionStep {
+    let nodes: PeerSet = intact.iter().map(|(node, _)| *node).collect();
+    let tails = || intact.iter().filter_map(|(_, claim)| claim.tail.as_ref());
+    let can_lead = |(node, claim): &(NodeId, &IdentityClaim)| {
+        // Release 0.2.0 states neither its requests nor its connections.
+        claim.tail.as_ref().is_none_or(|tail| tail.served.is_none())
+            || claim.connected.with(*node).and(nodes).len() >= majority
+    };
+    if !intact.iter().any(can_lead) {
+        ReadmissionStep::AwaitLinks(nodes)
+    } else if tails().any(HistoryTail::is_served) && tails().any(HistoryTail::is_unserved) {
+        ReadmissionStep::AwaitRequest(nodes)
+    } else {
+        ReadmissionStep::Rejoin
+    }
 }
 
 impl PeerLoss {
@@ -94,12 +116,8 @@ impl<R: Runtime> IdentityGuard<R> {
         self.record().readmission.is_some_and(|readmission| readmission.is_waiting())
     }
 
-    /// Whether a peer is in the bare majority of this node, or the node is not limited to one.
-    pub(super) fn may_run_with(&self, peer: NodeId) -> bool {
-        self.own_companions().is_none_or(|peers| peers.contains(peer))
-    }
-
-    fn own_companions(&self) -> Option<PeerSet> {
+    /// Returns the peers of this node's bare majority, while it is limited to that.
+    pub(super) fn own_companions(&self) -> Option<PeerSet> {
         let record = self.record();
         record.readmission?.only_peers(record.history.served())
     }
@@ -112,9 +130,6 @@ impl<R: Runtime> IdentityGuard<R> {
     }
 
     pub(super) fn note_running_peer(&self, peer: NodeId, claim: &IdentityClaim) {
-        if !claim.lineage.is_formed {
-            return;
-        }
         let meeting = PeerMeeting { at: self.runtime.now().monotonic, claim: claim.clone() };
         self.readmitting.0.borrow_mut().insert(peer, meeting);
     }
@@ -122,9 +137,12 @@ impl<R: Runtime> IdentityGuard<R> {
     pub(super) fn readmission_step(&self) -> ReadmissionStep {
         let (meetings, now) = (self.readmitting.0.borrow(), self.runtime.now().monotonic);
         let recent = meetings.iter().filter(|(_, meeting)| now < meeting.at + MEETING_LIFETIME);
+        let met: PeerSet = recent.clone().map(|(node, _)| *node).collect();
+        // A late founder cannot vote before this node accepts it.
+        let formed = recent.filter(|(_, meeting)| meeting.claim.lineage.is_formed);
         let own = self.claim();
         let running: Vec<_> =
-            recent.map(|(node, meeting)| (*node, &meeting.claim)).chain([(self.node, &own)]).collect();
+            formed.map(|(node, meeting)| (*node, &meeting.claim)).chain([(self.node, &own)]).collect();
         let mut majorities = running.iter().filter_map(|(node, claim)| Some(companions(claim)?.with(*node)));
         if let Some(chosen) = majorities.find(|chosen| chosen.contains(self.node)) {
             return ReadmissionStep::RunWith {
@@ -143,18 +161,22 @@ impl<R: Runtime> IdentityGuard<R> {
             seen.filter(|seen| claim.tail.as_ref().is_some_and(|tail| tail.has_forked_from(seen))).count()
         };
         let voters = running.iter().filter(|(node, _)| members.contains(*node));
-        let mut nodes: Vec<_> =
-            voters.map(|(node, claim)| (PeerLoss::of(claim), witnesses(node, claim), *node)).collect();
+        let mut nodes: Vec<_> = voters
+            .clone()
+            .map(|(node, claim)| (PeerLoss::of(claim), witnesses(node, claim), *node))
+            .collect();
         nodes.sort_unstable();
         let missing = members.and_not(nodes.iter().map(|(.., node)| *node).collect());
         let Some(majority) = nodes.get(..members.majority()) else {
             return ReadmissionStep::AwaitMembers(missing);
         };
         let chosen: PeerSet = majority.iter().map(|(.., node)| *node).collect();
-        let intact = running.iter().filter(|(_, claim)| PeerLoss::of(claim) == PeerLoss::Intact);
-        let unreached = missing.and(intact.flat_map(|(_, claim)| claim.connected.iter()).collect());
-        if majority.iter().all(|(loss, ..)| *loss == PeerLoss::Intact) {
-            ReadmissionStep::Rejoin
+        let intact: Vec<_> =
+            voters.copied().filter(|(_, claim)| PeerLoss::of(claim) == PeerLoss::Intact).collect();
+        let reached_by_intact = intact.iter().flat_map(|(_, claim)| claim.connected.iter()).collect();
+        let unreached = missing.and_not(met).and(reached_by_intact);
+        if intact.len() >= members.majority() {
+            step_beside_intact(&intact, members.majority())
         } else if !unreached.is_empty() {
             ReadmissionStep::AwaitContact(unreached)
         } else if chosen.contains(self.node) {
@@ -185,10 +207,11 @@ impl<R: Runtime> IdentityGuard<R> {
                 | ReadmissionStep::RunWith { .. }
                 | ReadmissionStep::AwaitMembers(_)
                 | ReadmissionStep::AwaitContact(_)
+                | ReadmissionStep::AwaitLinks(_)
                 | ReadmissionStep::AwaitRequest(_) => {}
             }
         }
-        self.writes.has_outdated_streams.set(true);
+        self.renew_streams();
         self.schedule(PendingWrite::Immediate);
         self.announce_change();
     }

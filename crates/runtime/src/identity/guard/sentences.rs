@@ -20,9 +20,15 @@ pub(super) fn explain_readmitted(NodeId(node): NodeId) -> String {
     )
 }
 
-pub(super) fn explain_bare_majority(NodeId(node): NodeId, NodeId(peer): NodeId) -> String {
+pub(super) fn explain_bare_majority(
+    NodeId(node): NodeId,
+    companions: PeerSet,
+    NodeId(peer): NodeId,
+) -> String {
     format!(
-        "node {node} was readmitted without node {peer}, and accepts it once the cluster has completed a request: send one"
+        "node {node} was readmitted without node {peer}, and accepts it once it has completed a request with the nodes \
+         {:?}: start them, and send one; if one of them is lost, restore the cluster",
+        ids(companions)
     )
 }
 
@@ -116,6 +122,10 @@ impl<R: Runtime> IdentityGuard<R> {
                 "this node was readmitted, and waits for the members {:?}, to which others are connected: check that they \
                  respond, and their links to this node",
                 ids(unreached)
+            ),
+            ReadmissionStep::AwaitLinks(intact) => format!(
+                "this node was readmitted, and rejoins once the members {:?} are connected: check the links between them",
+                ids(intact)
             ),
             ReadmissionStep::AwaitRequest(majority) => format!(
                 "this node was readmitted, and rejoins once the nodes {:?} have completed a request: send them one",

@@ -28,8 +28,6 @@ pub(super) struct RecordWrites {
     /// The numbers of the last write that has begun, and of the last one that has succeeded.
     begun: Cell<u64>,
     stored: Cell<u64>,
-    /// Whether all streams have to end, so that the peers judge this node again, and it them.
-    pub(super) has_outdated_streams: Cell<bool>,
     task: RefCell<Option<Waker>>,
     /// It is `None` once the node is ending.
     store: RefCell<Option<RecordStore>>,
@@ -41,7 +39,6 @@ impl RecordWrites {
             pending: Cell::new(PendingWrite::None),
             begun: Cell::new(0),
             stored: Cell::new(0),
-            has_outdated_streams: Cell::new(false),
             task: RefCell::new(None),
             store: RefCell::new(Some(store)),
         }
@@ -72,6 +69,16 @@ impl<R: Runtime> IdentityGuard<R> {
         }
     }
 
+    /// Ends all streams, so that the peers judge this node again, and it them. That does not wait for the disk.
+    pub(super) fn renew_streams(&self) {
+        let mesh = self.mesh.clone();
+        // The caller may be the task of a stream.
+        self.runtime.spawn(async move {
+            mesh.end_arrivals();
+            mesh.dial_again();
+        });
+    }
+
     async fn until_pending(&self, urgency: PendingWrite) {
         poll_fn(|cx| {
             remember(&mut self.writes.task.borrow_mut(), cx);
@@ -84,10 +91,6 @@ impl<R: Runtime> IdentityGuard<R> {
         let runtime = &self.runtime;
         loop {
             self.until_pending(PendingWrite::Positions).await;
-            if self.writes.has_outdated_streams.take() {
-                self.mesh.end_arrivals();
-                self.mesh.dial_again();
-            }
             let lineage = self.lineage();
             self.writes.pending.set(PendingWrite::None);
             self.writes.begun.set(self.writes.next());

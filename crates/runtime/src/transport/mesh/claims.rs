@@ -60,7 +60,10 @@ pub trait PeerScreen {
     fn note_namesake(&self, claim: &str);
 
     /// Receives a peer of this cluster id after both ends have accepted each other's claims.
-    fn confirm(&self, peer: &ScreenedPeer<'_>) -> Option<PositionSink>;
+    ///
+    /// # Errors
+    /// The host has learnt since its verdict that it has to refuse the peer.
+    fn confirm(&self, peer: &ScreenedPeer<'_>) -> Result<Option<PositionSink>, Refused>;
 }
 
 /// What the other end of a stream has stated. Its id is valid, and is not that of this node.
@@ -228,7 +231,7 @@ pub(super) async fn screen<R: Runtime>(
     }
     // A peer that refuses this node ends the stream instead. Its objection, or its report of a removal, still counts.
     let is_confirmed = before(shared, deadline, trade_confirmations(stream)).await?;
-    Some(Ok(is_confirmed.then(|| host.confirm(&peer)).flatten()))
+    Some(if is_confirmed { host.confirm(&peer) } else { Ok(None) })
 }
 
 async fn trade_confirmations(stream: &mut impl Stream) -> bool {

@@ -80,8 +80,8 @@ impl SimulatedSite {
         self.stop(failed);
         self.start(behind);
         self.ledger().is_writing = false;
-        if !self.has_read_all(MEETING_TIME) {
-            self.log("the others complete no read");
+        if !self.has_read_all(MEETING_TIME) && !behind.is_empty() {
+            self.expect("the others read all writes", |site| site.ledger().unread.is_empty());
         }
         self.start(failed);
         self.wait(STORING_TIME);
