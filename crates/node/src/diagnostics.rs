@@ -56,6 +56,15 @@ struct PeerOutage {
     logged: Option<&'static str>,
 }
 
+/// What the latest update has found out about the peers.
+#[derive(Default)]
+struct WatchedPeers {
+    members: Cell<PeerSet>,
+    /// Those that have connected to this node since its start.
+    arrived: Cell<PeerSet>,
+    outages: RefCell<BTreeMap<NodeId, PeerOutage>>,
+}
+
 /// The source of a node's warnings and gauges about its connections and certificates.
 pub struct NodeDiagnostics {
     secure: SecureRuntime,
@@ -68,10 +77,7 @@ pub struct NodeDiagnostics {
     probe: RestartProbe,
     started: Instant,
     next_heartbeat: Cell<Instant>,
-    members: Cell<PeerSet>,
-    /// The peers that have connected to this node since its start.
-    arrived: Cell<PeerSet>,
-    outages: RefCell<BTreeMap<NodeId, PeerOutage>>,
+    peers: WatchedPeers,
     logged: RefCell<Vec<String>>,
 }
 
@@ -97,9 +103,7 @@ impl NodeDiagnostics {
             probe: RestartProbe::start(data, addresses),
             started: secure.now().monotonic,
             next_heartbeat: Cell::default(),
-            members: Cell::default(),
-            arrived: Cell::default(),
-            outages: RefCell::default(),
+            peers: WatchedPeers::default(),
             logged: RefCell::default(),
         }
     }
@@ -112,14 +116,14 @@ impl NodeDiagnostics {
             self.next_heartbeat.set(now + HEARTBEAT_INTERVAL);
         }
         send_heartbeats(&self.mesh, LONGEST_SILENCE, is_due);
-        self.members.set(members);
-        self.arrived.update(|arrived| arrived.or(self.mesh.connected_peers()));
+        self.peers.members.set(members);
+        self.peers.arrived.update(|arrived| arrived.or(self.mesh.connected_peers()));
         let warnings = self.warnings();
         let logged = self.logged.replace(warnings.clone());
         warnings.iter().filter(|warning| !logged.contains(warning)).for_each(|warning| warn!("{warning}"));
 
         let unreachable = self.unreachable_peers();
-        let mut outages = self.outages.borrow_mut();
+        let mut outages = self.peers.outages.borrow_mut();
         outages.retain(|node, _| unreachable.iter().any(|peer| peer.node == *node));
         for UnreachablePeer { node, cause, explanation } in unreachable {
             let outage = outages.entry(node).or_insert(PeerOutage { due: now + GRACE, logged: None });
@@ -147,7 +151,7 @@ impl NodeDiagnostics {
             let (cause, explanation) = explain(&address, failure?);
             Some(UnreachablePeer { node, cause, explanation: one_line(&explanation) })
         };
-        self.members.get().iter().filter_map(describe).collect()
+        self.peers.members.get().iter().filter_map(describe).collect()
     }
 
     /// Returns the warnings about this node itself.
@@ -224,9 +228,10 @@ impl NodeDiagnostics {
     /// Loopback alone is no mistake: all nodes may share a machine, or a proxy may forward to the port.
     fn loopback_warning(&self) -> Option<String> {
         let (port, flag) = if self.peer_port.is_loopback() {
-            let remote: PeerSet = self.members.get().iter().filter(|node| self.is_remote(*node)).collect();
+            let remote: PeerSet =
+                self.peers.members.get().iter().filter(|node| self.is_remote(*node)).collect();
             let is_overdue = self.secure.now().monotonic >= self.started + GRACE;
-            let is_isolated = !remote.is_empty() && remote.and(self.arrived.get()).is_empty();
+            let is_isolated = !remote.is_empty() && remote.and(self.peers.arrived.get()).is_empty();
             (is_overdue && is_isolated).then_some((&self.peer_port, "--listen-peers and --listen"))?
         } else {
             let is_unintended =

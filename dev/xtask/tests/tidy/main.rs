@@ -396,7 +396,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "one state machine, whose invariants span its fields",
     ),
     (
-        "Auditor Call Explorer OperationLog ProtocolClients ReferenceStore RunSymptoms ServiceModel WorkloadClient",
+        "Auditor Call Explorer NodeRecord OperationLog ProtocolClients ReferenceStore RunSymptoms ServiceModel WorkloadClient",
         "a model or driver, with the state that it checks",
     ),
 ];

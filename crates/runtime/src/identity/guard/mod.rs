@@ -77,14 +77,18 @@ pub struct IdentityGuard<R: Runtime> {
     recorded: PeerSet,
     if_lost: &'static str,
     record: RefCell<IdentityRecord>,
-    stored_lineage: RefCell<ClusterLineage>,
     forming: FormingProgress,
     readmitting: ReadmissionProgress,
     /// The nodes of which an accepted peer remembers another history.
     contested: Cell<PeerSet>,
     writes: RecordWrites,
-    /// Counts the changes of the stored lineage and of the obstacle.
-    changes: Cell<u64>,
+    changes: GuardChanges,
+}
+
+/// The changes of the stored lineage and of the obstacle.
+#[derive(Default)]
+struct GuardChanges {
+    count: Cell<u64>,
     /// The tasks that wait for the next one.
     waiting: RefCell<Vec<Waker>>,
 }
@@ -101,17 +105,15 @@ impl<R: Runtime> IdentityGuard<R> {
             recorded,
             if_lost,
             record: RefCell::new(record),
-            stored_lineage: RefCell::default(),
             forming: FormingProgress::new(node, founders),
             readmitting: ReadmissionProgress::default(),
             contested: Cell::default(),
             writes: RecordWrites::new(store),
-            changes: Cell::new(0),
-            waiting: RefCell::default(),
+            changes: GuardChanges::default(),
         });
         // These serials come from the transport's record, which is durable.
         guard.update_lineage(|_| {});
-        guard.stored_lineage.replace(guard.lineage());
+        guard.writes.stored_lineage.replace(guard.lineage());
         runtime.spawn(guard.clone().keep_stored());
         if !guard.lineage().is_formed {
             runtime.spawn(guard.clone().end_probation());
@@ -138,7 +140,7 @@ impl<R: Runtime> IdentityGuard<R> {
         let is_abandoned =
             matches!(record.exclusion, Some(Exclusion::Reverted { .. })) && !record.has_diverged;
         IdentityClaim {
-            lineage: self.stored_lineage.borrow().clone(),
+            lineage: self.writes.stored_lineage.borrow().clone(),
             tail: record.history.tail(self.mesh.position()).map(|tail| HistoryTail { is_abandoned, ..tail }),
             met: self.stated_meetings(),
             exclusion: record.exclusion.clone(),
@@ -208,7 +210,7 @@ impl<R: Runtime> IdentityGuard<R> {
             self.yield_to_witness(peer, seen);
         }
         if let Some(own) = &self.record().exclusion {
-            return PeerVerdict::Refuse(self.explain(self.node, own, &self.stored_lineage.borrow()));
+            return PeerVerdict::Refuse(self.explain(self.node, own, &self.writes.stored_lineage.borrow()));
         }
         self.set_fork(peer, fork.filter(|_| claim.exclusion.is_none()));
         if let Some(theirs) = &claim.exclusion {
@@ -284,7 +286,7 @@ impl<R: Runtime> IdentityGuard<R> {
 
     /// Whether the node may run its process.
     pub fn is_admitted(&self) -> bool {
-        let has_formed = self.forming.founders.is_none() || self.stored_lineage.borrow().is_formed;
+        let has_formed = self.forming.founders.is_none() || self.writes.stored_lineage.borrow().is_formed;
         has_formed && !self.is_excluded() && !self.is_readmitting()
     }
 
@@ -295,7 +297,7 @@ impl<R: Runtime> IdentityGuard<R> {
 
     /// Returns how often the stored lineage or the [obstacle](Self::obstacle) may have changed.
     pub fn changes(&self) -> u64 {
-        self.changes.get()
+        self.changes.count.get()
     }
 
     /// Waits until `holds`, which is checked after each such change.
@@ -318,19 +320,19 @@ impl<R: Runtime> IdentityGuard<R> {
     }
 
     fn announce_change(&self) {
-        self.changes.update(|changes| changes + 1);
+        self.changes.count.update(|count| count + 1);
         self.wake_waiting();
     }
 
     fn wake_waiting(&self) {
-        self.waiting.take().into_iter().for_each(Waker::wake);
+        self.changes.waiting.take().into_iter().for_each(Waker::wake);
     }
 
     fn poll_until(&self, cx: &Context<'_>, holds: impl FnOnce(&Self) -> bool) -> Poll<()> {
         if holds(self) {
             return Poll::Ready(());
         }
-        let mut waiting = self.waiting.borrow_mut();
+        let mut waiting = self.changes.waiting.borrow_mut();
         if !waiting.iter().any(|waker| waker.will_wake(cx.waker())) {
             waiting.push(cx.waker().clone());
         }

@@ -36,7 +36,7 @@ impl<R: Runtime> IdentityGuard<R> {
     /// Returns why the node does not serve.
     pub fn obstacle(&self) -> Option<String> {
         if let Some(exclusion) = &self.record().exclusion {
-            return Some(self.explain(self.node, exclusion, &self.stored_lineage.borrow()));
+            return Some(self.explain(self.node, exclusion, &self.writes.stored_lineage.borrow()));
         }
         if self.is_outvoted() {
             return self.fork_alarm();

@@ -1,6 +1,7 @@
 //! The task that keeps the record stored, and sends the peers a new claim once that is needed.
 
 use super::{IdentityGuard, RecordStore};
+use crate::identity::ClusterLineage;
 use crate::runtime::race::race;
 use crate::runtime::{Runtime, remember};
 use crate::time::Duration;
@@ -28,6 +29,7 @@ pub(super) struct RecordWrites {
     /// The numbers of the last write that has begun, and of the last one that has succeeded.
     begun: Cell<u64>,
     stored: Cell<u64>,
+    pub(super) stored_lineage: RefCell<ClusterLineage>,
     task: RefCell<Option<Waker>>,
     /// It is `None` once the node is ending.
     store: RefCell<Option<RecordStore>>,
@@ -39,6 +41,7 @@ impl RecordWrites {
             pending: Cell::new(PendingWrite::None),
             begun: Cell::new(0),
             stored: Cell::new(0),
+            stored_lineage: RefCell::default(),
             task: RefCell::new(None),
             store: RefCell::new(Some(store)),
         }
@@ -105,7 +108,7 @@ impl<R: Runtime> IdentityGuard<R> {
             }
             self.writes.stored.set(self.writes.begun.get());
             self.wake_waiting();
-            let former = self.stored_lineage.replace(lineage.clone());
+            let former = self.writes.stored_lineage.replace(lineage.clone());
             if former != lineage {
                 self.announce_change();
             }
