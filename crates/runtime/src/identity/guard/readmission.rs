@@ -6,7 +6,7 @@
 //! | it meets | it |
 //! |---|---|
 //! | a readmitted node that has chosen it | runs with the majority of that one |
-//! | a majority of intact members, of which one may lack what the others have | waits until they are connected, or have completed a request |
+//! | a majority of intact members, of which one may lack what the others have | waits until they are connected, and have completed a request or are idle |
 //! | a majority of intact members | rejoins, and accepts all peers: each majority has a member that has lost nothing |
 //! | an intact member that is connected to one which it has not met | waits, because it would have to refuse that one |
 //! | a majority only with itself, or with other readmitted nodes | runs with exactly one majority, and refuses any other witness |
@@ -32,6 +32,9 @@ const MEETING_LIFETIME: Duration = Limits::DEFAULT.max_delay.times(4);
 /// The time for which a bare majority waits for the other members, which it may have to refuse permanently. An intact
 /// majority gets as long to elect a leader: one of its members may have been down, and lack what this node has lost.
 const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The time without a write after which a member of an idle cluster counts as caught up.
+const CATCH_UP_TIME: Duration = Duration::from_secs(10);
 
 /// What a peer has lost, in the order in which a bare majority is filled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,6 +69,11 @@ pub(super) enum ReadmissionStep {
     AwaitContact(PeerSet),
     /// These intact members are not connected to each other.
     AwaitLinks(PeerSet),
+    /// One of these intact members may lag behind. `writes` changes for as long as their journals are written.
+    AwaitCatchUp {
+        intact: PeerSet,
+        writes: u64,
+    },
     /// This majority has to complete a request.
     AwaitRequest(PeerSet),
 }
@@ -88,7 +96,8 @@ fn step_beside_intact(intact: &[(NodeId, &IdentityClaim)], majority: usize) -> R
     if !intact.iter().any(can_lead) {
         ReadmissionStep::AwaitLinks(nodes)
     } else if tails().any(HistoryTail::is_served) && tails().any(HistoryTail::is_unserved) {
-        ReadmissionStep::AwaitRequest(nodes)
+        let writes = tails().map(|tail| tail.mark.position).fold(0, u64::wrapping_add);
+        ReadmissionStep::AwaitCatchUp { intact: nodes, writes }
     } else {
         ReadmissionStep::Rejoin
     }
@@ -200,6 +209,9 @@ impl<R: Runtime> IdentityGuard<R> {
             let has_waited = now >= since + PATIENCE;
             match step {
                 ReadmissionStep::Rejoin if has_waited => break self.record.borrow_mut().rejoin(),
+                ReadmissionStep::AwaitCatchUp { .. } if now >= since + CATCH_UP_TIME => {
+                    break self.record.borrow_mut().rejoin();
+                }
                 ReadmissionStep::RunWith { companions, missing } if missing.is_empty() || has_waited => {
                     break self.record.borrow_mut().run_with(companions);
                 }
@@ -208,6 +220,7 @@ impl<R: Runtime> IdentityGuard<R> {
                 | ReadmissionStep::AwaitMembers(_)
                 | ReadmissionStep::AwaitContact(_)
                 | ReadmissionStep::AwaitLinks(_)
+                | ReadmissionStep::AwaitCatchUp { .. }
                 | ReadmissionStep::AwaitRequest(_) => {}
             }
         }

@@ -127,7 +127,8 @@ impl<R: Runtime> IdentityGuard<R> {
                 "this node was readmitted, and rejoins once the members {:?} are connected: check the links between them",
                 ids(intact)
             ),
-            ReadmissionStep::AwaitRequest(majority) => format!(
+            ReadmissionStep::AwaitRequest(majority)
+            | ReadmissionStep::AwaitCatchUp { intact: majority, .. } => format!(
                 "this node was readmitted, and rejoins once the nodes {:?} have completed a request: send them one",
                 ids(majority)
             ),
