@@ -26,7 +26,7 @@ impl FixedValues {
     /// Selects the fixed ones among the values of all settings.
     pub(super) fn of(definition: &ProtocolDefinition, values: &BTreeMap<String, u64>) -> Self {
         let fixed = definition.settings.iter().filter(|(_, setting)| setting.is_fixed);
-        FixedValues(fixed.map(|(name, _)| (name.escape_debug().to_string(), values[*name])).collect())
+        Self::from_pairs(fixed.map(|(name, _)| (name.escape_debug().to_string(), values[*name])))
     }
 
     /// Reads its lines, and skips all others.
@@ -35,7 +35,14 @@ impl FixedValues {
             let (name, value) = line.strip_prefix(PREFIX)?.rsplit_once('=')?;
             Some((name.to_owned(), value.parse().ok()?))
         };
-        FixedValues(text.lines().filter_map(entry).collect())
+        Self::from_pairs(text.lines().filter_map(entry))
+    }
+
+    fn from_pairs(pairs: impl Iterator<Item = (String, u64)>) -> Self {
+        // Collecting would sort, and users' sorts of such pairs would link to the unoptimised code of this crate.
+        let mut values = BTreeMap::new();
+        values.extend(pairs);
+        FixedValues(values)
     }
 
     /// Returns the name and both values of a setting in which the two differ.

@@ -221,7 +221,9 @@ impl ServerHealth {
     pub(super) fn status(&self) -> NodeStatus {
         let reason = self.readiness().err();
         let state = self.ask("describe_state", |process| process.describe_state()).ok().flatten();
-        let metrics = self.metrics().values().filter(|(_, value)| value.is_finite()).collect();
+        // Collecting would sort, and users' sorts of such pairs would link to the unoptimised code of this crate.
+        let mut metrics = BTreeMap::new();
+        metrics.extend(self.metrics().values().filter(|(_, value)| value.is_finite()));
         let mut warnings: Vec<String> = self.mistakes.borrow().values().cloned().collect();
         warnings.extend(self.hosted.borrow().figures.full_warning());
         warnings.extend(self.hosted.borrow().figures.checkpoint_warning());
