@@ -10,9 +10,9 @@ use seedfast_boundary::{Instant, NodeId};
 use seedfast_harness::sampler::{Draw, Draws};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
-use seedfast_sim::{Nanos, Plan, PlanKey, Timed};
+use seedfast_sim::{BTreeMap, Nanos, Plan, PlanKey, Timed};
 use seedfast_typed::BranchOracle;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -3,9 +3,9 @@
 use super::cluster_state::ClusterState;
 use super::judges::StateJudge;
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_sim::BTreeMap;
 use seedfast_sim::evidence::{Doubt, SubjectEvidence};
 use seedfast_typed::TypedProcess;
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 /// A node with a replicated log, as `Protocol::commits_survive` and
@@ -250,8 +250,7 @@ mod tests {
 
     #[test]
     fn an_entry_that_has_matched_is_compared_again_at_its_commit() {
-        let mut history = CommitHistory::default();
-        history.recovered = PeerSet::first(2);
+        let mut history = CommitHistory { recovered: PeerSet::first(2), ..Default::default() };
         history.update(NodeId(0), &LetterLog("abcde"), 5).unwrap();
         history.update(NodeId(1), &LetterLog("abcde"), 2).unwrap();
         history.update(NodeId(1), &LetterLog("abxde"), 2).unwrap();

@@ -6,10 +6,10 @@
 use super::nodes::TYPED_EVENT;
 use super::steps::SpecificationSet;
 use seedfast_boundary::{Buffer, Incarnation, Instant, NodeId, ObservationKind};
-use seedfast_sim::Seen;
+use seedfast_sim::{BTreeMap, Seen};
 use seedfast_typed::STEP;
 use serde_json::json;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// The encoding of an event, and its JSON or the reason why it has none.
 type PendingEvent = (Buffer, Result<String, String>);

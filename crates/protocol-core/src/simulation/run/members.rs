@@ -2,7 +2,7 @@
 
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
-use std::collections::BTreeMap;
+use seedfast_sim::BTreeMap;
 
 #[derive(Default)]
 pub(super) struct DecidedMembers {

@@ -20,9 +20,9 @@ use crate::stack::book::ClusterBook;
 use crate::stack::readiness::ReportedProgress;
 use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, ObservationKind, Output, PeerSet};
 use seedfast_runtime::identity::IdentityRecord;
-use seedfast_sim::{Damage, FailureRecord, Seen};
+use seedfast_sim::{BTreeSet, Damage, FailureRecord, Seen};
 use std::cell::{Cell, OnceCell, Ref, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// The kind with which `Context::observe` reports a value.

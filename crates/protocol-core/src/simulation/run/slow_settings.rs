@@ -21,8 +21,9 @@ use seedfast_harness::reporting::add_note;
 use seedfast_harness::sampler::SECOND;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::trace::TraceSink;
-use seedfast_sim::{FailureIdentity, FailureRecord, Nanos, Plan, PlanKey, RunRequest, World, run_plan};
-use std::collections::{BTreeMap, BTreeSet};
+use seedfast_sim::{
+    BTreeMap, BTreeSet, FailureIdentity, FailureRecord, Nanos, Plan, PlanKey, RunRequest, World, run_plan,
+};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,8 +74,8 @@ impl OutlyingValue {
 /// The differences of a control run from the run that has failed.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct ControlChanges {
-    /// The values that replace the deployed ones.
-    values: BTreeMap<&'static str, u64>,
+    /// The values that replace the deployed ones, in the order of their names.
+    values: Vec<(&'static str, u64)>,
     /// The further time before the final checks.
     wait: Nanos,
     /// Whether each request gets that time too, and only stalls are judged.
@@ -225,7 +226,7 @@ impl SlowSettings {
         let mut longest_complete = wait;
         while wait < max_wait {
             wait = max_wait.min(wait * STEP);
-            match self.control(ControlChanges { values: BTreeMap::new(), wait, is_patient: is_stall }) {
+            match self.control(ControlChanges { values: Vec::new(), wait, is_patient: is_stall }) {
                 outcome if outcome.is_witness(judge, is_stall) => return true,
                 ControlOutcome::Complete(_) => longest_complete = wait,
                 outcome @ ControlOutcome::Aborted(_) if outcome.violates(judge) => longest_complete = wait,
@@ -243,7 +244,7 @@ impl SlowSettings {
         // Every value has reached the deployed one before the factor overflows.
         while factor < u64::MAX {
             factor = factor.saturating_mul(STEP);
-            let values: BTreeMap<_, _> =
+            let values: Vec<_> =
                 settings.iter().map(|name| (*name, self.outlying[name].scaled(factor))).collect();
             let changes = ControlChanges { values, wait: 0, is_patient: is_stall };
             let outcome = self.control(changes.clone());
@@ -266,7 +267,7 @@ impl SlowSettings {
     fn run_control(&self, changes: &ControlChanges) -> ControlOutcome {
         let mut protocol = ProtocolPlanner::clone(&self.protocol);
         let pins = &mut protocol.simulation.to_mut().pins;
-        pins.values.extend(&changes.values);
+        pins.values.extend(changes.values.iter().copied());
         pins.final_wait = changes.wait;
         pins.is_patient = changes.is_patient;
         let mut plan = self.plan.clone();

@@ -3,10 +3,9 @@
 use crate::specification::{BrokenRule, RuleChecker, RuleTally, Specification, StepOrigin};
 use seedfast_boundary::{NodeId, Output};
 use seedfast_harness::reporting::add_note;
-use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence, RuleEvidence};
+use seedfast_sim::{BTreeSet, FailureRecord};
 use seedfast_typed::{STEP, decode_step, split_step, step_type_name, step_variants, variant_of_step};
-use std::collections::BTreeSet;
 
 const UNDECODABLE: &str = "use the type of the specification with the same parameters, and without serde's `skip`, `tag` or `flatten`";
 

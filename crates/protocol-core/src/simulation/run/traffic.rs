@@ -5,10 +5,10 @@ use crate::definition::ProtocolDefinition;
 use crate::stack::{INTRODUCE, STATUS, SUBSCRIBE, greeting};
 use seedfast_boundary::ObservationKind;
 use seedfast_boundary::codec::Reader;
+use seedfast_sim::BTreeSet;
 use seedfast_sim::otlp::{ExportDecoder, RequestKey, StreamBytes, StreamValue};
 use seedfast_typed::{STEP, TypeShapes, sequence_of, split_step};
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
 
 /// Decodes the messages, requests and steps of a protocol for exports.
 pub struct ProtocolTraffic {

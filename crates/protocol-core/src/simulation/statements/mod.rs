@@ -23,11 +23,11 @@ use seedfast_harness::assumptions::{ClusterAssumption, NodeLimit};
 use seedfast_harness::sampler::generic::bound_delays;
 use seedfast_harness::sampler::{Draw, SECOND};
 use seedfast_harness::{FaultAssumptions, ProcessSpec, TimerProfile};
-use seedfast_sim::{Nanos, Probe, Scenario, Schedule};
+use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeSet, Nanos, Probe, Scenario, Schedule};
 use seedfast_typed::{TypedProcess, TypedService};
 use std::any::Any;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 /// The statements of a protocol, without its types. So what draws and runs its plans is compiled once, and not in every
@@ -264,7 +264,7 @@ impl SimulationSpec {
         self.max_message_delays.iter().for_each(|longest| bound_delays(schedule, *longest));
         for edit in &self.edits {
             edit(schedule, draw);
-            schedule.faults.sort_by_key(|timed| timed.at);
+            schedule.faults.shared_sort_by_key(|timed| timed.at);
         }
     }
 }

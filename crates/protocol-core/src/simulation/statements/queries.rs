@@ -6,6 +6,7 @@ use crate::definition::NodeGroup;
 use seedfast_boundary::id::MAX_NODES;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::sampler::generic::FaultFamily;
+use seedfast_sim::sorting::SharedSort;
 
 /// A protocol that chooses its own members may rely on the ids of the spares, so every seed has this many.
 const FIXED_SPARES: usize = 2;
@@ -62,7 +63,7 @@ impl ProtocolPlanner<'_> {
                 && self.operator_changes_members();
             return (first - usize::from(may_shrink)..=first + 1).collect();
         }
-        counts.sort_unstable();
+        counts.shared_sort();
         if self.operator_takes_sets() {
             return counts;
         }

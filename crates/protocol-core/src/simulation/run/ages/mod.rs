@@ -6,9 +6,8 @@ use super::scene::ProtocolScene;
 use crate::simulation::plan::devices::has_unequal_devices;
 use seedfast_harness::assumptions::ClusterAssumption;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{DeviceCopier, Plan};
+use seedfast_sim::{BTreeMap, DeviceCopier, Plan};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 const UNEQUAL: &str = "with unequal devices";

@@ -2,10 +2,9 @@
 
 use super::ProtocolClients;
 use seedfast_harness::set_wording;
-use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{BTreeSet, FailureRecord};
 use seedfast_typed::{Disposition, TypedService, decode};
-use std::collections::BTreeSet;
 
 impl<S: TypedService> ProtocolClients<S> {
     pub(super) fn judge_history(&mut self) -> Vec<FailureRecord> {

@@ -7,14 +7,13 @@ use crate::simulation::run::nodes::TYPED_EVENT;
 use crate::simulation::run::upgrade::refused_sequence;
 use seedfast_boundary::{Buffer, BufferMut, NodeId, ObservationKind};
 use seedfast_harness::reporting::clipped;
-use seedfast_sim::{ClientId, ClientInput, DirectedStep, Nanos, Seen};
+use seedfast_sim::{BTreeMap, ClientId, ClientInput, DirectedStep, Nanos, Seen};
 use seedfast_typed::{
     Disposition, MALFORMED_REQUEST, MAX_REQUEST, TypedService, decode, encode, sequence_of,
 };
 use serde::de::DeserializeOwned;
 use std::any::type_name;
 use std::cell::Ref;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The sequence number of the script's first request. A workload has the lower ones.

@@ -10,9 +10,9 @@ use seedfast_boundary::{Buffer, BufferMut, ConnectionId, Instant, NodeId, Sessio
 use seedfast_runtime::frame::{put_request, take_answer};
 use seedfast_runtime::runtime::{Runtime, Stream, Task, read};
 use seedfast_runtime_sim::{AsyncClient, SimRuntime, SimStream, SimTask, keep_chunks_whole};
-use seedfast_sim::{ClientId, ClientInput, ClientOutbox, ClientOutput};
+use seedfast_sim::{BTreeMap, ClientId, ClientInput, ClientOutbox, ClientOutput};
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::task::{Context, Waker};
 

@@ -2,8 +2,7 @@
 
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::{Input, Instant, NodeId, Output};
-use seedfast_sim::{FailureRecord, Nanos};
-use std::collections::BTreeMap;
+use seedfast_sim::{BTreeMap, FailureRecord, Nanos};
 
 /// Number of turns after which a run ends early. Whether so many messages are a storm is left to the other seeds.
 const MAX_TURNS: u64 = 500_000;

@@ -4,9 +4,8 @@ use super::lines::add_line;
 use seedfast_boundary::{NodeId, one_line};
 use seedfast_harness::reporting::{CAUGHT_PANIC_LEVEL, add_note};
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{FailureIdentity, FailureRecord, with_caught_panic};
+use seedfast_sim::{BTreeSet, FailureIdentity, FailureRecord, with_caught_panic};
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeSet;
 
 /// The caught panics of one run.
 #[derive(Default)]

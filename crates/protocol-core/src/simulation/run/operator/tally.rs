@@ -1,8 +1,8 @@
 //! What a report says about the operator, the members and lost disks.
 
 use super::client::OperatorClient;
+use seedfast_sim::BTreeMap;
 use seedfast_sim::evidence::{Doubt, Evidence};
-use std::collections::BTreeMap;
 
 const OPERATOR: &str = "operator";
 const LOST_DISKS: &str = "lost disks";

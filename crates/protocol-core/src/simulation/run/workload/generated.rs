@@ -12,8 +12,8 @@ use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::sampler::Draw;
 use seedfast_harness::workloads::{ReadyWorkload, WorkloadKind};
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
-use seedfast_sim::{FailureRecord, NamedOperation, Nanos};
-use std::collections::{BTreeMap, VecDeque};
+use seedfast_sim::{BTreeMap, FailureRecord, NamedOperation, Nanos};
+use std::collections::VecDeque;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 

@@ -6,8 +6,7 @@ use seedfast_harness::checkers::{ClientHistory, CompletionType, Datum, EntrySour
 use seedfast_harness::sampler::MILLI;
 use seedfast_harness::set_process;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{FailureRecord, Nanos};
-use std::collections::{BTreeMap, BTreeSet};
+use seedfast_sim::{BTreeMap, BTreeSet, FailureRecord, Nanos};
 
 /// The interval at which a client checks whether the faults or the other clients have ended.
 pub(crate) const POLL: Nanos = 50 * MILLI;

@@ -7,7 +7,7 @@ pub(in crate::simulation) mod program;
 
 use crate::turns::description::BuildDescription;
 use program::OldProgram;
-use std::collections::BTreeSet;
+use seedfast_sim::BTreeSet;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;

@@ -13,8 +13,8 @@ use crate::stack::backup::{DeviceChunk, SnapshotControl};
 use seedfast_boundary::{Buffer, ClusterId, Completion, Input, Instant, NodeId, Now, Output, Step};
 use seedfast_runtime::runtime::drive::Tap;
 use seedfast_runtime_sim::SimRuntime;
+use seedfast_sim::BTreeMap;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 
 /// Maximum time that the target takes for a chunk, in microseconds.
