@@ -41,4 +41,4 @@ pub use definition::{NodeConfig, NodeOrigin, Refounding};
 pub use log::{LogError, LogEvent, LogLimits, TypedLog};
 pub use specification::{BrokenRule, RuleChecker, Specification};
 #[cfg(feature = "tokio-node")]
-pub use tokio_node::PeerEvent;
+pub use tokio_node::{PeerEvent, TokioHandle, TokioNode};

@@ -65,7 +65,7 @@ const OTHERS: &[(&str, &str)] = &[
     ("runtime-real", "runtime boundary"),
     ("node", "runtime-real runtime boundary"),
     ("server", "node kv runtime-real help core"),
-    // A new crate optimises it, so it may use none that is left unoptimised.
+    // A new crate optimises it, so it may use none of ours that is left unoptimised.
     ("protocol-core", "worker harness runtime-sim sim runtime typed boundary"),
     (
         "protocol",

@@ -54,7 +54,7 @@ pub struct LogEvent<R, S = ()> {
     pub is_recovery: bool,
 }
 
-/// The sizes that a [`TypedLog`] accepts on its device, in bytes as [`encoded_len`](crate::encoded_len) counts them.
+/// The sizes that a [`TypedLog`] accepts on its device, in bytes as [`encoded_len`](seedfast_typed::encoded_len) counts them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogLimits {

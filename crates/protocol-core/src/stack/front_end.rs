@@ -22,7 +22,7 @@ pub struct ClientFrontEnd {
     /// The open connections.
     pub connections: Connections,
     introduction: Rc<RefCell<Rc<str>>>,
-    /// Whether later introductions are sent only after [`SUBSCRIBE`].
+    /// Whether later introductions are sent only after `SUBSCRIBE`.
     pub needs_subscription: bool,
     /// Whether the node takes no part, so that no request reaches its process.
     pub is_excluded: Rc<Cell<bool>>,

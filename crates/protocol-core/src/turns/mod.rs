@@ -2,8 +2,8 @@
 //!
 //! The format is a promise: every later release runs the programs of this one. `tests/fixtures/turns-1` pins it.
 //!
-//! The simulator starts `PROGRAM turns NEWEST_VERSION` with two [`channels`], which the program's prints cannot reach. The
-//! program sends [`MAGIC`], the version that it has chosen (1), and its description. From then on it sends one reply to each
+//! The simulator starts `PROGRAM turns NEWEST_VERSION` with two `channels`, which the program's prints cannot reach. The
+//! program sends `MAGIC`, the version that it has chosen (1), and its description. From then on it sends one reply to each
 //! call, until a channel closes.
 //!
 //! A *message* is a length (4) and then facts. A *fact* is a tag (1) and a block. A *block* is a length (4) and that many

@@ -105,7 +105,7 @@ fn ask_all(
     list: &Cluster,
     timeout: Duration,
 ) -> Result<Vec<SurveyReply>, BackupFailure> {
-    let ask = |member: &ClusterMember| ask_node(&dialer, &member.clients.to_string(), timeout, timeout);
+    let ask = |member: &ClusterMember| ask_node(dialer, &member.clients.to_string(), timeout, timeout);
     let results: Vec<_> = thread::scope(|scope| {
         let threads: Vec<_> = list.replicas.iter().map(|member| scope.spawn(|| ask(member))).collect();
         threads.into_iter().map(|thread| thread.join().expect("it does not panic")).collect()
@@ -144,7 +144,7 @@ fn find_cluster(
     let expected = ExpectedCluster::of_flags(options.cluster.as_ref(), list, options.name.as_deref());
     for member in expected.further_members(&replies) {
         let address = member.clients.to_string();
-        let reply = ask_node(&dialer, &address, options.timeout, options.timeout);
+        let reply = ask_node(dialer, &address, options.timeout, options.timeout);
         replies.extend(reply.ok().map(|(node, found)| SurveyReply { address, node, found }));
     }
     let latest = match expected.choose(&replies) {

@@ -118,7 +118,7 @@ pub(super) fn usage() -> StdUsage {
     })
 }
 
-/// Lets [`usage`] follow the hash maps of this thread outside of a run. It always follows the other sources.
+/// Lets `usage` follow the hash maps of this thread outside of a run. It always follows the other sources.
 pub fn count_real_uses() {
     sys_thread::find_hash_keys();
 }
