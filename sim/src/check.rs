@@ -8,7 +8,7 @@ use crate::strike::PlannedStrike;
 use crate::strike::lies::LieRule;
 use crate::strike::operator::OperatorStep;
 use crate::strike::triggers::TriggerRule;
-use crate::trace::codec::commands::{CommandReceiver, command_mistake};
+use crate::trace::codec::parse::reserved_command_mistake;
 use seedfast_boundary::Duration;
 
 /// A year, the maximum of any time in a schedule, so that no sum of times overflows.
@@ -151,8 +151,8 @@ impl Schedule {
             Fault::Crash { restart_after, .. } | Fault::LoseDevices { restart_after, .. } => {
                 bounded("restart_after", restart_after.unwrap_or_default())
             }
-            Fault::Control { .. } => {
-                command_mistake(fault, CommandReceiver::Process).map_or(Ok(()), |advice| Err(advice.into()))
+            Fault::Control { target, command } => {
+                reserved_command_mistake(*target, command).map_or(Ok(()), |advice| Err(advice.into()))
             }
             Fault::Restart { .. }
             | Fault::Pause { .. }

@@ -30,6 +30,7 @@ mod explore;
 mod internals;
 mod investigation;
 pub mod options;
+pub mod otlp;
 #[cfg(feature = "commands")]
 mod play;
 mod report;
@@ -86,6 +87,7 @@ pub use seedfast_worker::watchdog::stretched;
 pub use show::otlp::file::{export_error, print_summary, write_traces};
 pub use show::otlp::masking::mask_value;
 pub use show::recorded::{DescribedEvent, recorded_page};
+pub use store::legacy_plan::LegacyPlan;
 pub use store::written_times::without_units;
 pub use testing::directed::{judge_directed, name_with_settings};
 pub use {

@@ -1,6 +1,7 @@
 //! Runs scenarios without a trace.
 
-use seedfast_sim::{LegacyPlan, NoTrace, Outcome, Plan, Scenario, World};
+use seedfast_campaign::LegacyPlan;
+use seedfast_sim::{NoTrace, Outcome, Plan, Scenario, World};
 
 /// Runs the plan that `scenario` draws for `seed`.
 pub(crate) fn run(world: &mut World, scenario: &dyn Scenario, seed: u64) -> Outcome {

@@ -16,13 +16,13 @@ impl Fault {
         self.is_plain() && !matches!(self, Fault::Heal | Fault::Control { .. })
     }
 
-    pub(super) fn wrapped_as_no_limit(self) -> Self {
+    pub(crate) fn wrapped_as_no_limit(self) -> Self {
         let strike = PlannedStrike::new(0, StrikeEffect::Faults(vec![self]));
         PlannedStrike { rule: NO_LIMIT.to_owned(), ..strike }.into()
     }
 
     /// Returns the fault within the result of [`wrapped_as_no_limit`](Self::wrapped_as_no_limit).
-    pub(super) fn unwrapped(&self) -> Option<Fault> {
+    pub(crate) fn unwrapped(&self) -> Option<Fault> {
         self.strike().filter(|strike| strike.rule == NO_LIMIT)?.effect.parts().pop()
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! `kind` names a variant of [`Fault`], [`StrikeEffect`], [`Deviation`] or [`ProgramFault`], and the other fields are
 //! those of the variant. All of it follows from their derives, so a new variant needs no code here.
+//!
+//! The functions that read are `#[inline]`, so that the code of the deserializers is generated in the crate that reads
+//! plans, which needs no optimiser.
 
 use super::ProgramFault;
 use crate::deviation::Deviation;
@@ -83,6 +86,7 @@ fn table_of_strike(strike: &PlannedStrike) -> FaultFields {
     flattened(effect, own)
 }
 
+#[inline]
 fn strike_of(kind: &str, mut table: FaultFields) -> serde_json::Result<PlannedStrike> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
@@ -104,6 +108,7 @@ fn strike_of(kind: &str, mut table: FaultFields) -> serde_json::Result<PlannedSt
     from_value(own)
 }
 
+#[inline]
 fn fault_of(mut table: FaultFields) -> serde_json::Result<Fault> {
     let kind: String = from_value(table.remove("kind").ok_or_else(|| Error::missing_field("kind"))?)?;
     let kinds =
@@ -135,6 +140,7 @@ fn fault_of(mut table: FaultFields) -> serde_json::Result<Fault> {
 }
 
 /// Whether this `kind` is that of a strike.
+#[inline]
 pub fn is_effect_name(kind: &str) -> bool {
     kinds_of::<StrikeEffect>().contains(&kind)
 }
@@ -165,6 +171,7 @@ fn kinds_of<T: DeserializeOwned>() -> &'static [&'static str] {
     T::deserialize("".into_deserializer()).err().map_or(&[], |KnownVariants(names)| names)
 }
 
+#[inline]
 fn plain_kinds() -> &'static [&'static str] {
     let without_name = MapDeserializer::new([("kind", "")].into_iter());
     Fault::deserialize(without_name).err().map_or(&[], |KnownVariants(names)| names)

@@ -5,7 +5,7 @@ use super::{PlannedStrike, StrikeEffect};
 use crate::plan::{Plan, PlanKey};
 use crate::schedule::{Fault, Nanos, Ppm, Schedule, Timed};
 use crate::sorting::SharedSort;
-use crate::trace::codec::commands::fired_strike;
+use crate::trace::codec::parse::fired_strike;
 use crate::trace::{Event, EventKind};
 use serde::{Deserialize, Serialize};
 
@@ -151,6 +151,7 @@ pub struct FiredStrikes(Vec<(u32, Nanos, PlannedStrike)>);
 
 impl FiredStrikes {
     /// Adds the next event of the run.
+    #[inline]
     pub fn add_event(&mut self, event: &Event<'_>) {
         let now = event.at.as_nanos();
         match event.what {
@@ -182,6 +183,7 @@ impl FiredStrikes {
 }
 
 /// Returns [the strikes](FiredStrikes::into_faults) of a whole trace.
+#[inline]
 pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, Timed)> {
     let mut fired = FiredStrikes::default();
     events.for_each(|event| fired.add_event(&event));
@@ -189,6 +191,7 @@ pub fn fired_strikes(events: &mut dyn Iterator<Item = Event<'_>>) -> Vec<(u32, T
 }
 
 /// Replaces the triggers of a schedule by the strikes that they have fired in its run. The run stays the same.
+#[inline]
 pub fn list_fired_strikes(schedule: &mut Schedule, events: &mut dyn Iterator<Item = Event<'_>>) {
     schedule.remove_triggers();
     schedule.faults.extend(fired_strikes(events).into_iter().map(|(_, timed)| timed));
@@ -209,6 +212,7 @@ impl Plan {
 
     /// Lists all of those, given the events of its run.
     #[doc(hidden)]
+    #[inline]
     pub fn list_drawn_strikes(&mut self, events: &mut dyn Iterator<Item = Event<'_>>) {
         list_fired_strikes(&mut self.schedule, events);
         self.remove(&PlanKey::RareBranches);

@@ -1,7 +1,7 @@
 //! Formats each event as one aligned line. This is the only printer of inputs and outputs: traces, the picture and
 //! recordings all use it.
 
-use super::codec::commands::fired_strike;
+use super::codec::parse::fired_strike;
 use super::event::{Actor, Event, EventKind, RemoteAction, SendOutcome, TracedStep, TurnCause};
 use crate::strike::sentence::traced_sentence;
 use core::fmt;
@@ -105,6 +105,8 @@ impl fmt::Display for TurnCause<'_> {
 }
 
 impl fmt::Display for EventKind<'_> {
+    // This and its callers are inline because of `fired_strike`: see `codec/parse.rs`.
+    #[inline]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             EventKind::Turn { reason, .. } => write!(f, "{reason}"),
@@ -236,6 +238,7 @@ impl fmt::Display for EventKind<'_> {
 
 impl Event<'_> {
     /// Formats the event as a line, in which the `description` of a message or a write replaces its kind and bytes.
+    #[inline]
     pub fn described(&self, description: Option<&str>) -> impl fmt::Display {
         fmt::from_fn(move |f| {
             write!(f, "{:>14} {:<4}", self.at.to_string(), self.who)?;
@@ -275,6 +278,7 @@ impl Event<'_> {
 }
 
 impl fmt::Display for Event<'_> {
+    #[inline]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.described(None))
     }

@@ -74,6 +74,7 @@ mod caught_panics;
 mod deep_values;
 mod excused_panics;
 pub(crate) mod inputs;
+pub(crate) mod legacy_plan;
 pub(crate) mod machine;
 pub(crate) mod origin;
 pub(crate) mod other_failures;

@@ -40,8 +40,8 @@ pub use tracker::StrikeTracker;
 use crate::judges::LineSelector;
 use crate::sampler::generic::FaultFamily;
 use drawing::RuleSurface;
+use seedfast_sim::Nanos;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{Nanos, decode_commands};
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -110,9 +110,8 @@ impl FaultRule {
     }
 
     /// Creates a rule with a fixed effect, in which node 0 changes places with the target.
-    #[doc(hidden)]
-    pub fn of_effect(effect: StrikeEffect) -> Self {
-        FaultRule { effect: Some(decode_commands(effect)), ..Self::default() }
+    fn of_effect(effect: StrikeEffect) -> Self {
+        FaultRule { effect: Some(effect), ..Self::default() }
     }
 
     /// Targets a program, a host or the holder of a [role](FaultRole), instead of any server. Further calls add choices.

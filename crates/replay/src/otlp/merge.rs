@@ -10,9 +10,9 @@ use crate::watch::Reporter;
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::{Input, NodeId};
 use seedfast_campaign::options::Until;
+use seedfast_campaign::otlp::TurnOutput;
 use seedfast_campaign::user_error::UserError;
 use seedfast_runtime::recording::Unreadable;
-use seedfast_sim::otlp::TurnOutput;
 use std::collections::VecDeque;
 use std::path::PathBuf;
 

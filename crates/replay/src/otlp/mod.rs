@@ -1,7 +1,7 @@
 //! Exports the recordings of a cluster as traces of OpenTelemetry.
 //!
 //! All nodes are replayed side by side, once. [`merge`] orders their turns, and [`turns`] passes each to the exporter of
-//! `seedfast_sim::otlp`. Unlike a diagram, an export has the times of the recorded wall clocks.
+//! `seedfast_campaign::otlp`. Unlike a diagram, an export has the times of the recorded wall clocks.
 
 mod merge;
 mod turns;
@@ -13,11 +13,11 @@ use crate::watch::{Reporter, watched};
 use merge::MergedRecordings;
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_campaign::options::OtlpArgs;
+use seedfast_campaign::otlp::{ExportDecoder, ExportSummary, ExportedRun, LabelPolicy, TraceExporter};
 use seedfast_campaign::text::{Console, count};
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{export_error, mask_value, print_summary, write_traces};
 use seedfast_runtime::recording::RecordingEntry;
-use seedfast_sim::otlp::{ExportDecoder, ExportSummary, ExportedRun, LabelPolicy, TraceExporter};
 use seedfast_sim::sorting::SharedSort;
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,7 @@
 use super::merge::MergedTurn;
 use crate::lines::{TurnFormatter, cause, described_write};
 use seedfast_boundary::{Input, Instant, LIBRARY_LINE, NodeId, OWN_MESSAGES, Output};
-use seedfast_sim::otlp::{
+use seedfast_campaign::otlp::{
     ExportDecoder, ExportError, RequestChannel, RequestKey, TraceExporter, TurnTrigger, storage_name,
 };
 

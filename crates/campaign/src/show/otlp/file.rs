@@ -4,7 +4,7 @@ use crate::base::duration::approximate;
 use crate::base::files;
 use crate::base::text::{Console, count};
 use crate::base::user_error::UserError;
-use seedfast_sim::otlp::{ExportError, ExportSummary};
+use crate::otlp::{ExportError, ExportSummary};
 use std::fs::File;
 use std::io;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! `show --otlp`: the requests of a seed or a bundle as traces of OpenTelemetry.
 //!
-//! [`spool`] keeps the run on disk. [`simulated`] passes its events to the exporter of `seedfast_sim::otlp`, with the help
+//! [`spool`] keeps the run on disk. [`simulated`] passes its events to the exporter of `crate::otlp`, with the help
 //! of [`messages`], and of [`streams`] in the full stack. [`file`](mod@file) and [`masking`] also serve recordings.
 
 pub(crate) mod file;
@@ -16,6 +16,7 @@ use crate::base::user_error::UserError;
 use crate::base::{secrets, watchdog};
 use crate::explain::faults::{FaultCourse, FaultTracker, FaultWording, InjectedFault};
 use crate::options::Show;
+use crate::otlp::{ExportedRun, LabelPolicy, TraceExporter};
 use crate::run::events::Descriptions;
 use crate::run::{execute, known};
 use crate::store::bundle;
@@ -25,7 +26,6 @@ use masking::mask_value;
 use messages::LateArrivals;
 use rejected::RejectedOperations;
 use seedfast_boundary::checksum::xxh3_64_with_seed;
-use seedfast_sim::otlp::{ExportedRun, LabelPolicy, TraceExporter};
 use seedfast_sim::{FiredStrikes, Outcome, RunRequest, WALL_EPOCH, World};
 use simulated::SimulatedExport;
 use spool::TraceSpool;

@@ -4,13 +4,13 @@ use super::messages::{LateArrivals, SentMessages};
 use super::rejected::RejectedOperations;
 use super::spool::TracePiece;
 use super::streams::{SentValue, StreamDirection};
-use crate::run::events::Descriptions;
-use seedfast_boundary::{OWN_MESSAGES, ObservationKind};
-use seedfast_sim::BTreeMap;
-use seedfast_sim::otlp::{
+use crate::otlp::{
     AttemptHandle, AttemptSender, ExportDecoder, ExportError, ExportSummary, RequestChannel, RequestKey,
     TraceExporter, TurnOutput, TurnTrigger, storage_name,
 };
+use crate::run::events::Descriptions;
+use seedfast_boundary::{OWN_MESSAGES, ObservationKind};
+use seedfast_sim::BTreeMap;
 use seedfast_sim::stream::{StreamChunk, flag};
 use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
 use std::ops::Range;

@@ -1,9 +1,10 @@
 //! Reads bundles up to format 8. A file becomes a bundle like any other, with the hash that this build gives its plan.
 
 use super::{Bundle, hash_of_text, plan_hash, read_plan};
+use crate::store::legacy_plan::LegacyPlan;
 use crate::store::written_plan::WrittenPlan;
 use crate::store::{caught_panics, deep_values, excused_panics};
-use seedfast_sim::{LegacyPlan, Plan};
+use seedfast_sim::Plan;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;

@@ -1,8 +1,8 @@
 //! The name and the text of a span or an event, and which of them may leave the program.
 
-use super::decoder::ExportDecoder;
 use super::lines::JsonString;
-use crate::trace::{EventKind, TracedStep};
+use seedfast_sim::otlp::ExportDecoder;
+use seedfast_sim::trace::{EventKind, TracedStep};
 use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::rc::Rc;

@@ -4,7 +4,7 @@
 //! integers, and 64-bit numbers are strings. A file repeats the same keys and the texts of a batch very often, so each
 //! text is escaped once, and a span is assembled from pieces.
 
-use crate::trace::Actor;
+use seedfast_sim::trace::Actor;
 use std::collections::BTreeMap;
 use std::fmt::NumBuffer;
 use std::io::{self, Write};

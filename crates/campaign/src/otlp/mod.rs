@@ -8,7 +8,6 @@
 //! written when it ends, and a turn is kept only while an earlier request waits. Times are nanoseconds since 1970.
 
 mod attempts;
-mod decoder;
 mod label;
 mod lines;
 mod spans;
@@ -17,8 +16,8 @@ mod tests;
 mod turns;
 
 pub use attempts::{AttemptHandle, AttemptSender, RequestChannel};
-pub use decoder::{ExportDecoder, RequestKey, StreamBytes, StreamValue};
 pub use label::{LabelPolicy, SpanLabel, storage_name};
+pub use seedfast_sim::otlp::{ExportDecoder, RequestKey, StreamBytes, StreamValue};
 pub use spans::{ExportSummary, ExportedRun};
 pub use turns::{TurnOutput, TurnTrigger};
 

@@ -1,9 +1,9 @@
 //! The attempts that have not ended, and the pairing of each response with its request.
 
 use super::ExportError;
-use super::decoder::RequestKey;
 use super::label::SpanLabel;
 use super::turns::{CriticalPath, TracedTurn, TurnLog};
+use seedfast_sim::otlp::RequestKey;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::rc::Rc;

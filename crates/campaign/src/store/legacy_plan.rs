@@ -9,11 +9,12 @@
 //!
 //! Bundles of formats 7 and 8 show the typed plan, but have the hash of this form. It is serialised only to check such hashes.
 
-use super::{Plan, PlanKey};
-use crate::schedule::{Clock, Disk, Fault, Nanos, Network, Rdma, Schedule, Timed, Turns, is_zero};
-use crate::sorting::CollectTree;
-use crate::strike::{PlannedStrike, StrikeEffect};
-use crate::trace::codec::commands::{CommandReceiver, decode, encode, escape};
+use seedfast_sim::sorting::CollectTree;
+use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
+use seedfast_sim::{
+    Clock, CommandReceiver, Disk, Fault, Nanos, Network, Plan, PlanKey, Rdma, Schedule, Timed, Turns,
+    stored_command, stored_fault, stored_strike, upgrade_faults,
+};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
@@ -39,7 +40,7 @@ struct LegacySchedule {
     nodes: u8,
     clients: u8,
     end: Nanos,
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_default")]
     frame_limit: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restart_halted_after: Option<Nanos>,
@@ -47,7 +48,7 @@ struct LegacySchedule {
     halt_on_panic: bool,
     network: Network,
     disk: Disk,
-    #[serde(default, skip_serializing_if = "Rdma::is_default")]
+    #[serde(default, skip_serializing_if = "is_default")]
     rdma: Rdma,
     turns: Turns,
     #[serde(default, rename = "clock")]
@@ -77,10 +78,7 @@ impl LegacyPlan {
     pub fn of(plan: &Plan) -> Self {
         let mut own = plan.schedule.clone();
         own.list_limits();
-        let entry = |Timed { at, fault }| LegacyEntry {
-            at,
-            fault: fault.unwrapped().map_or_else(|| encode(&fault), |real| escape(&real)),
-        };
+        let entry = |Timed { at, fault }| LegacyEntry { at, fault: stored_fault(&fault) };
         let schedule = LegacySchedule {
             nodes: own.nodes,
             clients: own.clients,
@@ -124,19 +122,8 @@ impl LegacyPlan {
     }
 }
 
-/// Converts the entries that a file has as commands, and the limits that it lists beside their rule. The script of a
-/// cluster file may have both.
-pub fn upgrade_faults(schedule: &mut Schedule, receiver: CommandReceiver) {
-    for timed in &mut schedule.faults {
-        // Encoding it first also reaches the commands within a strike.
-        let mut fault = decode(&encode(&timed.fault), receiver);
-        if let Some(rule) = fault.triggers_mut() {
-            rule.has_listed_limits = rule.limits.is_empty();
-        }
-        let was_escaped = fault.can_be_limit() && !timed.fault.can_be_limit();
-        timed.fault = if was_escaped { fault.wrapped_as_no_limit() } else { fault };
-    }
-    schedule.gather_limits();
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// Returns the first version of the table that can hold a strike. Any other strike was stored as its command.
@@ -169,9 +156,9 @@ fn version_of(strike: &PlannedStrike) -> Option<u64> {
 }
 
 fn write_fault<S: Serializer>(fault: &Fault, to: S) -> Result<S::Ok, S::Error> {
-    match decode(fault, CommandReceiver::Process) {
-        Fault::Strike(strike) if let Some(version) = version_of(&strike) => {
-            StrikeTable { kind: KIND, version, strike: strike.with_encoded_parts() }.serialize(to)
+    match stored_strike(fault) {
+        Some(strike) if let Some(version) = version_of(&strike) => {
+            StrikeTable { kind: KIND, version, strike }.serialize(to)
         }
         _ => fault.serialize(to),
     }
@@ -191,5 +178,5 @@ fn fault_of(mut table: Map<String, Value>) -> serde_json::Result<Fault> {
             "this build reads only strikes with a `version` from 1 to {VERSION}; use the build that wrote the file"
         )));
     }
-    serde_json::from_value(table.into()).map(|strike| encode(&Fault::Strike(strike)))
+    serde_json::from_value(table.into()).map(stored_command)
 }

@@ -1,8 +1,8 @@
 //! The recent turns of all nodes, each with the output that has triggered it, and the critical path among them.
 
 use super::label::SpanLabel;
-use crate::trace::TurnCause;
 use seedfast_boundary::OperationId;
+use seedfast_sim::trace::TurnCause;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
