@@ -29,6 +29,7 @@ mod explain;
 mod explore;
 mod internals;
 mod investigation;
+pub mod jepsen;
 pub mod options;
 pub mod otlp;
 #[cfg(feature = "commands")]

@@ -1,15 +1,13 @@
 //! What the other crates need of private state. As methods, these would show on the types that users see.
 
-use crate::checkers::{ClientHistory, ConsistencyModel, HistoryFile, MalformedHistory};
+use crate::checkers::{ClientHistory, MalformedHistory};
 use crate::judges::{Judges, LineSelector, LogJudge, LogLine, RunLog};
-use crate::printed::PrintedHistory;
 use crate::rules::StrikeTracker;
 use crate::sampler::Draws;
 use crate::{OperationWording, RuleSurface};
 use seedfast_boundary::{Instant, NodeId};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{FailureRecord, Fault, Schedule};
-use std::ops::Range;
 
 /// Whether a judge can fail at the end of a run because a line is missing.
 pub fn demands_lines(judges: &Judges) -> bool {
@@ -76,25 +74,17 @@ pub fn set_wording(history: &mut ClientHistory, operation: u32, wording: Operati
     history.wording.insert(operation, wording);
 }
 
-/// Reads a history as [`HistoryFile::read`] does. For a model that ignores real time, it may lack its invocations.
-pub fn read_history(
-    source: &mut dyn std::io::BufRead,
-    model: Option<ConsistencyModel>,
-) -> Result<HistoryFile, MalformedHistory> {
-    HistoryFile::read_for(source, model)
-}
-
 /// Moves an operation to another process, if only its completion shows to which session it belongs.
 pub fn set_process(history: &mut ClientHistory, operation: u32, process: u64) {
     history.set_process(operation, process);
 }
 
-/// Returns the node and the times of each operation that has completed.
-pub fn operation_times(history: &PrintedHistory) -> Vec<(u16, Range<u64>)> {
-    history.operation_times()
+/// Marks an operation as a read after the replicas had time to converge.
+pub fn mark_final(history: &mut ClientHistory, operation: u32) {
+    history.marked_final.insert(operation);
 }
 
-/// Judges a history as [`PrintedHistory::judge`] does, and returns the anomalies that each judge finds.
-pub fn history_failures(history: &mut PrintedHistory) -> Vec<FailureRecord> {
-    history.failures()
+/// Returns the error of a text that is no history.
+pub fn malformed_text(what: String) -> MalformedHistory {
+    MalformedHistory { operation: None, what }
 }

@@ -17,7 +17,6 @@ pub mod inert;
 mod internals;
 pub mod judges;
 pub mod linearizable;
-pub mod printed;
 pub mod process_cluster;
 mod process_spec;
 pub mod reporting;
@@ -29,14 +28,20 @@ pub mod workloads;
 
 pub use assumptions::budget::{FaultBudget, ImpairedNodes};
 pub use assumptions::declared::FaultAssumptions;
+pub use checkers::by_kind::{
+    HistoryChecker, check_bank, check_counter, check_fenced_lock, check_queue, check_registers, check_set,
+    check_stream, check_transactions, check_unique_ids,
+};
+pub use checkers::datum::keyword;
 pub use checkers::history::OperationWording;
-pub use checkers::jepsen::syntax::history_value;
-pub use checkers::verdict::{ModelJudge, check_history};
+pub use checkers::syntax::{DatumParser, history_value};
+pub use checkers::verdict::{ModelJudge, check_history, expect_results};
 pub use internals::{
     ROLE_SUBJECT, RULE_SUBJECT, add_clients, add_final_failures, add_rule_evidence, demands_lines,
-    forbids_line, history_failures, judged_log, line_failures, operation_times, read_history, reads_line,
-    selects_line, set_process, set_wording, strike_tracker,
+    forbids_line, judged_log, line_failures, malformed_text, mark_final, reads_line, selects_line,
+    set_process, set_wording, strike_tracker,
 };
+pub use judges::fields::find as find_field;
 pub use process_spec::{ProcessObserver, ProcessSpec, SettingRanges};
 pub use rules::drawing::{KernelFaults, RuleSurface};
 pub use rules::failovers::{add_rolling_outage, replica_cut};

@@ -17,9 +17,11 @@
 //! without this crate.
 
 use seedfast_harness::checkers::Datum;
-use seedfast_harness::printed::MARKER;
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// The beginning of a plain entry.
+pub(crate) const MARKER: &str = "[history] ";
 
 /// The number of operations that have begun.
 static OPERATIONS: AtomicU64 = AtomicU64::new(0);

@@ -25,7 +25,7 @@ pub enum Datum {
 }
 
 /// Returns the name of a keyword. Some converters from EDN to JSON keep its colon.
-pub(super) fn keyword(value: &Datum) -> Option<&str> {
+pub fn keyword(value: &Datum) -> Option<&str> {
     value.as_text().map(|text| text.strip_prefix(':').unwrap_or(text))
 }
 

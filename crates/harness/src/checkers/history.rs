@@ -133,7 +133,7 @@ pub struct ClientHistory {
     entries: Vec<u32>,
     pub(super) functions: BTreeSet<Arc<str>>,
     /// The operations that a file marks as `final?`.
-    pub(super) marked_final: BTreeSet<u32>,
+    pub(crate) marked_final: BTreeSet<u32>,
     /// The operations that are described in the words of their protocol.
     pub(crate) wording: BTreeMap<u32, OperationWording>,
 }

@@ -1,8 +1,9 @@
 //! Turns the analysis of a history into failures and evidence.
 
+use super::by_kind::HistoryChecker;
 use super::{
     Analysis, Anomaly, CheckSettings, ClientHistory, ClientOperation, ConsistencyModel, Datum, EntrySource,
-    HistoryKind, MalformedHistory, check_with,
+    HistoryKind, MalformedHistory,
 };
 use seedfast_sim::evidence::{Doubt, SubjectEvidence};
 use seedfast_sim::{FailureClass, FailureRecord, NamedOperation};
@@ -35,10 +36,11 @@ impl ModelJudge {
 pub fn check_history(
     history: &ClientHistory,
     judge: &ModelJudge,
+    checker: HistoryChecker,
     evidence: &mut SubjectEvidence,
     locate: &dyn Fn(&ClientOperation, &mut FailureRecord),
 ) -> Result<Vec<FailureRecord>, MalformedHistory> {
-    let analysis = check_with(history, judge.model, &judge.settings)?;
+    let analysis = checker(history, judge.model, &judge.settings)?;
     for (label, number) in &analysis.counts {
         evidence.count(label, *number);
     }
@@ -113,7 +115,7 @@ fn record(history: &ClientHistory, anomaly: &Anomaly, judge: &ModelJudge, what: 
 }
 
 /// Expects that some operation succeeds, and returns whether one did.
-pub(crate) fn expect_results(history: &ClientHistory, evidence: &mut SubjectEvidence) -> bool {
+pub fn expect_results(history: &ClientHistory, evidence: &mut SubjectEvidence) -> bool {
     let has_results = history.operations().iter().any(ClientOperation::is_ok);
     evidence.expect("no-operations", has_results, || match history.operations().first() {
         None => Doubt::new(

@@ -47,7 +47,7 @@ fn is_named(name: &str, objects: &[&str], key: &str) -> bool {
 }
 
 /// Returns the value of the outermost field with this name.
-pub(crate) fn find<'a>(line: &'a str, name: &str) -> Option<&'a str> {
+pub fn find<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     let is_in_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '-' | '.' | '@');
     let mut objects = Vec::new();
     let mut found: Option<(usize, &str)> = None;

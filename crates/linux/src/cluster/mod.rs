@@ -6,6 +6,7 @@ mod executor;
 pub mod file;
 mod judges;
 pub(crate) mod plan;
+mod printed;
 mod run;
 mod shell_words;
 mod spec;
@@ -104,7 +105,7 @@ pub struct Cluster {
     /// The programs whose threads are preempted after single steps.
     pub(crate) stepped_programs: Vec<&'static str>,
     pub(crate) judges: Judges,
-    models: Vec<seedfast_harness::printed::ModelJudge>,
+    models: Vec<seedfast_harness::ModelJudge>,
     warnings: WarningPolicy,
     known: KnownFailures,
     pub(crate) observers: Vec<Box<dyn Fn() -> RunObserver + Send + Sync>>,

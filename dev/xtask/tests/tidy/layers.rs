@@ -52,7 +52,7 @@ fn each_layer_of_linux_uses_only_those_below_it() {
 
 #[test]
 fn each_room_of_campaign_uses_only_those_before_it() {
-    let rooms = "base otlp run store options traffic explore engine explain shrink show why play investigation report commands testing cli";
+    let rooms = "base jepsen otlp run store options traffic explore engine explain shrink show why play investigation report commands testing cli";
     let found = lines(rust(), |name, code| {
         let Some(file) = name.strip_prefix("crates/campaign/src/") else { return false };
         if !rooms.split(' ').any(|room| words(file).next() == Some(room)) {

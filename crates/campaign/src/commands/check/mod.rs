@@ -7,14 +7,14 @@ mod memory_limit;
 use crate::base::files;
 use crate::base::text::{Console, Paint, abbreviated, count, grouped};
 use crate::base::user_error::UserError;
+use crate::jepsen::HistoryFile;
 use clap::ValueEnum;
 use elle::{HistoryRequirement, IgnoredElleArgs};
 use memory_limit::MemoryLimitedReader;
 use seedfast_harness::checkers::{
-    Analysis, CheckSettings, ClientHistory, ConsistencyModel, Datum, EntrySource, HistoryFile, HistoryKind,
-    check_with,
+    Analysis, CheckSettings, ClientHistory, ConsistencyModel, Datum, EntrySource, HistoryKind, check_with,
 };
-use seedfast_harness::{history_value, read_history};
+use seedfast_harness::history_value;
 use seedfast_sim::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use std::fs::File;
@@ -94,7 +94,7 @@ fn read(path: &Path, model: Option<ConsistencyModel>) -> Result<HistoryFile, Str
         Box::new(File::open(path).map_err(|error| files::plain(&error))?)
     };
     let mut source = BufReader::with_capacity(1 << 16, MemoryLimitedReader::new(source));
-    read_history(&mut source, model).map_err(|error| error.what)
+    HistoryFile::read_for(&mut source, model).map_err(|error| error.what)
 }
 
 fn usual_model(history: &ClientHistory) -> Result<ConsistencyModel, String> {

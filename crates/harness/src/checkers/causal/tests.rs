@@ -1,7 +1,7 @@
 //! The checker beside a brute-force reading of the definitions, and its explanations.
 
 use crate::checkers::ConsistencyModel::{self, Causal, CausalConvergence};
-use crate::checkers::{Analysis, ClientHistory, CompletionType, Datum, EntrySource, HistoryFile, check};
+use crate::checkers::{Analysis, ClientHistory, CompletionType, Datum, EntrySource, check};
 use crate::sampler::{Draw, Draws};
 
 /// Parses operations such as `0wx1` (process 0 writes 1 to x), `1rx0` (0 is the initial value), `0?x2` (a write in doubt)
@@ -195,14 +195,4 @@ fn only_sessions_that_are_concurrent_count_towards_the_limit() {
     };
     assert_eq!(sessions(true).violation(), None);
     assert!(sessions(false).undecided.unwrap().contains("concurrent sessions are too many"));
-}
-
-#[test]
-fn a_file_needs_no_invocations_but_its_processes() {
-    let read = |text: &str| HistoryFile::read_for(&mut text.as_bytes(), Some(Causal));
-    let text =
-        "{:type :ok :f :write :value [x 1] :process 0}\n{:type :ok :f :read :value [x nil] :process 0}";
-    assert_eq!(check(&read(text).unwrap().history, Causal).unwrap().anomalies[0].name, "stale");
-    assert!(read(&text.replace(":process", ":session")).unwrap_err().what.contains("has no `process`"));
-    assert!(HistoryFile::read(&mut text.as_bytes()).is_err());
 }

@@ -1,12 +1,12 @@
 //! Each anomaly gets its name, from the weakest level that forbids it.
 
 use super::generate_transactions;
-use crate::checkers::{Analysis, ConsistencyModel, Datum, HistoryFile, check};
+use crate::checkers::{Analysis, ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, check};
 
 /// Checks transactions that run one after another, each in a process of its own. `ax1` appends 1 to `x`, `wx1` writes
 /// it, and `rx12` reads `[1, 2]`. A leading `!` marks a failure, `?` a doubt, and `+` process 0.
 fn analyse(story: &str, model: &str) -> Result<Analysis, String> {
-    let mut log = String::new();
+    let mut history = ClientHistory::default();
     for (number, transaction) in story.split(", ").enumerate() {
         let steps = Datum::list(transaction.trim_start_matches(['!', '?', '+']).split(' ').map(|step| {
             let mut digits = step[2..].bytes().map(|digit| i64::from(digit - b'0'));
@@ -18,16 +18,17 @@ fn analyse(story: &str, model: &str) -> Result<Analysis, String> {
             Datum::list([step[..1].replace('a', "append").as_str().into(), step[1..2].into(), value])
         }));
         let (process, outcome) = match &transaction[..1] {
-            "!" => (number, "fail"),
-            "?" => (number, "info"),
-            "+" => (0, "ok"),
-            _ => (number, "ok"),
+            "!" => (number, CompletionType::Fail),
+            "?" => (number, CompletionType::Info),
+            "+" => (0, CompletionType::Ok),
+            _ => (number, CompletionType::Ok),
         };
-        log += &format!("{process} :invoke :txn {steps}\n{process} :{outcome} :txn {steps}\n")
-            .replace("null", "nil");
+        let line = 2 * number as u32 + 1;
+        let operation =
+            history.invoke(0, EntrySource::Line(line), process as u64, "txn", Datum::Null, steps.clone());
+        history.complete(0, EntrySource::Line(line + 1), operation, outcome, steps);
     }
-    check(&HistoryFile::read(&mut log.as_bytes()).unwrap().history, model.parse()?)
-        .map_err(|error| error.what)
+    check(&history, model.parse()?).map_err(|error| error.what)
 }
 
 #[test]
@@ -117,9 +118,16 @@ fn a_history_that_proves_nothing_is_no_pass() {
 fn a_cycle_is_found_even_if_the_bounded_searches_give_up() {
     // Each transaction misses the write of the one before it, so each search runs back to the first.
     let length = 3_000;
-    let entry = |key| format!("{{:type :ok :value [[:r {key} nil] [:w {} 1]]}}", (key + 1) % length);
-    let file = HistoryFile::read(&mut String::from_iter((0..length).map(entry)).as_bytes()).unwrap();
-    let analysis = check(&file.history, ConsistencyModel::Serializable).unwrap();
+    let steps =
+        |key| format!(r#"[["r",{key},null],["w",{},1]]"#, (key + 1) % length).parse::<Datum>().unwrap();
+    let mut history = ClientHistory::default();
+    for key in 0..length {
+        history.invoke(0, EntrySource::Line(1), key as u64, "txn", Datum::Null, steps(key));
+    }
+    for key in 0..length {
+        history.complete(0, EntrySource::Line(1), key as u32, CompletionType::Ok, steps(key));
+    }
+    let analysis = check(&history, ConsistencyModel::Serializable).unwrap();
     assert_eq!(analysis.anomalies[0].operations.len(), length);
     assert!(analysis.anomalies[0].what.lines().count() < 40);
 }

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::plan::nanos;
-use seedfast_harness::printed::PrintedHistory;
+use crate::cluster::printed::PrintedHistory;
 use seedfast_sim::{BTreeMap, BTreeSet, Fault, Nanos, Schedule};
 
 pub(super) struct FaultTimes {
@@ -49,7 +49,7 @@ impl FaultTimes {
     /// Counts the faults that began during a request. For a node with a history, that is an operation of the history,
     /// which is more exact than what the network shows.
     pub(super) fn met_requests(&self, history: &PrintedHistory) -> u64 {
-        let operations = seedfast_harness::operation_times(history);
+        let operations = history.operation_times();
         let with_history = BTreeSet::from_iter(operations.iter().map(|(node, _)| node));
         let met = self.begun.iter().filter(|(at, waiting)| {
             waiting.iter().any(|node| !with_history.contains(node))

@@ -43,6 +43,7 @@ mod output;
 mod program;
 mod unflushed;
 
+use crate::cluster::printed::PrintedHistory;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{Kernel, ProgramRole};
 use crate::platform::leave_nodes;
@@ -50,7 +51,6 @@ use faults::FaultTimes;
 use program::ProgramWatch;
 use seedfast_campaign::duration::human;
 use seedfast_harness::judges::Judges;
-use seedfast_harness::printed::PrintedHistory;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::{FailureRecord, KernelNotice, Nanos, Plan, PlanKey, Seen};

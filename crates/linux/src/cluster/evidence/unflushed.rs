@@ -3,9 +3,9 @@
 use super::ClusterWatch;
 use crate::kernel::{Kernel, ProgramRole};
 use crate::platform::{in_kernel, leave_nodes};
+use crate::record::MARKER;
 use seedfast_boundary::{Incarnation, Instant, NodeId};
 use seedfast_harness::judges::LogLine;
-use seedfast_harness::printed::MARKER;
 use seedfast_harness::{forbids_line, reads_line};
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -5,10 +5,10 @@
 //! Seedfast then checks only the operations on registers and lists, unless you name a `model`.
 
 use crate::cluster::Cluster;
+use crate::cluster::printed::PrintedHistory;
 use crate::kernel::ProgramRole;
 use crate::platform::ProgramMain;
 use seedfast_harness::checkers::Datum;
-use seedfast_harness::printed::PrintedHistory;
 use seedfast_sim::Seen;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use std::fmt::Write;

@@ -12,11 +12,11 @@
 use crate::cluster::Cluster;
 use crate::cluster::judges::assertions::AssertionJudge;
 use crate::cluster::judges::judge_programs::RunTranscript;
+use crate::cluster::printed::PrintedHistory;
 use crate::cluster::run::early_end::EarlyEnd;
 use crate::kernel::{ClusterProgress, ProgramRole};
 use crate::platform::leave_nodes;
 use seedfast_harness::judges::{LogJudge, LogLine};
-use seedfast_harness::printed::PrintedHistory;
 use seedfast_harness::{judged_log, line_failures};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{FailureRecord, KernelNotice, NOTICE, Seen};

@@ -1,8 +1,9 @@
 //! The judges that check the history of a cluster against a model.
 
 use crate::cluster::Cluster;
+use crate::cluster::printed::PrintedHistory;
+use seedfast_harness::ModelJudge;
 use seedfast_harness::checkers::{CheckSettings, ConsistencyModel, Datum, HistoryKind};
-use seedfast_harness::printed::{ModelJudge, PrintedHistory};
 
 impl Cluster {
     /// Adds a judge that checks the operations which programs print or [record](crate::record) against a model.

@@ -42,7 +42,7 @@ use crate::cluster::plan::{instances_key, nanos};
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::kernel::{ProgramRole, ReadySign};
 use run::WorkloadRun;
-use seedfast_harness::printed::ModelJudge;
+use seedfast_harness::ModelJudge;
 use seedfast_harness::sampler::Draws;
 use seedfast_harness::workloads::ReadyWorkload;
 use seedfast_harness::{ValueOrder, WorkloadSource};

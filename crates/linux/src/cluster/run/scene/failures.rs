@@ -4,7 +4,7 @@ use super::ProgramScene;
 use crate::kernel::ProgramRole;
 use crate::kernel::progress::TestKind;
 use crate::platform::{in_kernel, leave_nodes};
-use seedfast_harness::{add_final_failures, history_failures};
+use seedfast_harness::add_final_failures;
 use seedfast_sim::{FailureClass, FailureRecord, KernelNotice, NOTICE, Progress, Seen, Violation};
 use std::time::Duration;
 
@@ -148,7 +148,7 @@ impl ProgramScene {
         }
         let mut deadlocks = self.judge_locks();
         self.watch.find_unflushed(&self.kernels, &self.settings.names, self.healing.end());
-        let mut failures = history_failures(&mut self.lines.history);
+        let mut failures = self.lines.history.failures();
         // An anomaly is the better account of the same loss.
         if failures.is_empty()
             && let Some((node, loss)) =

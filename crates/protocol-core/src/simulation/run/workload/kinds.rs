@@ -4,6 +4,10 @@ use super::ready::{ReadySource, WorkloadMapping};
 use super::{ClientWorkload, SourceFactory};
 use seedfast_harness::checkers::Datum;
 use seedfast_harness::workloads::{ReadyWorkload, WorkloadKind, WorkloadRequest};
+use seedfast_harness::{
+    HistoryChecker, check_bank, check_counter, check_fenced_lock, check_queue, check_registers, check_set,
+    check_stream, check_unique_ids,
+};
 use std::sync::Arc;
 
 /// What a response means to a ready workload. Only a response whose disposition is `Completed` is mapped to it.
@@ -136,10 +140,11 @@ fn steps(request: &WorkloadRequest) -> Vec<TxnStep> {
 impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     fn ready(
         kind: WorkloadKind,
+        checker: HistoryChecker,
         returned: fn(&R) -> Returned,
         request: impl Fn(&WorkloadRequest) -> Q + Send + Sync + 'static,
     ) -> Self {
-        let mapping = Arc::new(WorkloadMapping { request: Box::new(request), returned });
+        let mapping = Arc::new(WorkloadMapping { request: Box::new(request), returned, checker });
         let factory: SourceFactory<Q, R> =
             Box::new(move |settings, setup| Box::new(ReadySource::new(settings, mapping.clone(), setup)));
         ClientWorkload {
@@ -152,7 +157,7 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
 
     /// Linearizable registers: `write(key, value)`, and `read(key)`, which returns a [`Value`](Returned::Value).
     pub fn registers(write: fn(u64, u64) -> Q, read: fn(u64) -> Q, returned: fn(&R) -> Returned) -> Self {
-        Self::ready(WorkloadKind::Register, returned, move |request| match request.f {
+        Self::ready(WorkloadKind::Register, check_registers, returned, move |request| match request.f {
             "write" => write(key(request), number(&request.value)),
             _ => read(key(request)),
         })
@@ -165,7 +170,7 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
         cas: fn(u64, u64, u64) -> Q,
         returned: fn(&R) -> Returned,
     ) -> Self {
-        Self::ready(WorkloadKind::CasRegister, returned, move |request| {
+        Self::ready(WorkloadKind::CasRegister, check_registers, returned, move |request| {
             match (request.f, request.value.as_list()) {
                 ("cas", Some([old, new])) => cas(key(request), number(old), number(new)),
                 ("write", _) => write(key(request), number(&request.value)),
@@ -178,40 +183,50 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     /// It needs the feature `transactions`.
     #[cfg(feature = "transactions")]
     pub fn list_append(transaction: fn(Vec<TxnStep>) -> Q, returned: fn(&R) -> Returned) -> Self {
-        Self::ready(WorkloadKind::ListAppend, returned, move |request| transaction(steps(request)))
+        Self::ready(
+            WorkloadKind::ListAppend,
+            seedfast_harness::check_transactions,
+            returned,
+            move |request| transaction(steps(request)),
+        )
     }
 
     /// Serializable transactions that write and read registers. They return [`Reads`](Returned::Reads).
     /// It needs the feature `transactions`.
     #[cfg(feature = "transactions")]
     pub fn rw_registers(transaction: fn(Vec<TxnStep>) -> Q, returned: fn(&R) -> Returned) -> Self {
-        Self::ready(WorkloadKind::RwRegister, returned, move |request| transaction(steps(request)))
+        Self::ready(
+            WorkloadKind::RwRegister,
+            seedfast_harness::check_transactions,
+            returned,
+            move |request| transaction(steps(request)),
+        )
     }
 
     /// A set whose reads may be stale: `add(element)`, and `read()`, which returns [`Elements`](Returned::Elements).
     pub fn set(add: fn(u64) -> Q, read: fn() -> Q, returned: fn(&R) -> Returned) -> Self {
-        Self::ready(WorkloadKind::Set, returned, move |request| {
+        Self::ready(WorkloadKind::Set, check_set, returned, move |request| {
             optional(&request.value).map_or_else(read, add)
         })
     }
 
     /// A counter: `add(amount)`, and `read()`, which returns the sum as a [`Value`](Returned::Value).
     pub fn counter(add: fn(u64) -> Q, read: fn() -> Q, returned: fn(&R) -> Returned) -> Self {
-        Self::ready(WorkloadKind::Counter, returned, move |request| {
+        Self::ready(WorkloadKind::Counter, check_counter, returned, move |request| {
             optional(&request.value).map_or_else(read, add)
         })
     }
 
     /// A queue that delivers at least once: `enqueue(element)`, and `dequeue()`, which returns a [`Value`](Returned::Value).
     pub fn queue(enqueue: fn(u64) -> Q, dequeue: fn() -> Q, returned: fn(&R) -> Returned) -> Self {
-        Self::ready(WorkloadKind::Queue, returned, move |request| {
+        Self::ready(WorkloadKind::Queue, check_queue, returned, move |request| {
             optional(&request.value).map_or_else(dequeue, enqueue)
         })
     }
 
     /// A source of identifiers: `generate()` returns a new [`Value`](Returned::Value) each time.
     pub fn unique_ids(generate: fn() -> Q, returned: fn(&R) -> Returned) -> Self {
-        Self::ready(WorkloadKind::UniqueIds, returned, move |_| generate())
+        Self::ready(WorkloadKind::UniqueIds, check_unique_ids, returned, move |_| generate())
     }
 
     /// A bank. `open(balances)` creates the accounts from 0 on, unless they exist. `transfer(from, to, amount)` fails if a
@@ -222,7 +237,7 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
         read: fn() -> Q,
         returned: fn(&R) -> Returned,
     ) -> Self {
-        Self::ready(WorkloadKind::Bank, returned, move |request| {
+        Self::ready(WorkloadKind::Bank, check_bank, returned, move |request| {
             let field = |name| number(request.value.get(name).expect("a transfer has this field"));
             match request.f {
                 "setup" => open(list(&request.value).iter().map(number).collect()),
@@ -240,7 +255,7 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
         release: fn(u64) -> Q,
         returned: fn(&R) -> Returned,
     ) -> Self {
-        Self::ready(WorkloadKind::FencedLock, returned, move |request| match request.f {
+        Self::ready(WorkloadKind::FencedLock, check_fenced_lock, returned, move |request| match request.f {
             "write" => write(number(&request.value)),
             "release" => release(number(&request.value)),
             _ => acquire(),
@@ -250,7 +265,7 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     /// A log: `send(value)`, and `poll(offset)`, which returns the next [`Records`](Returned::Records) after that offset, or
     /// from the beginning for `None`.
     pub fn stream(send: fn(u64) -> Q, poll: fn(Option<u64>) -> Q, returned: fn(&R) -> Returned) -> Self {
-        Self::ready(WorkloadKind::Stream, returned, move |request| match request.f {
+        Self::ready(WorkloadKind::Stream, check_stream, returned, move |request| match request.f {
             "send" => send(number(&request.value)),
             _ => poll(optional(&request.value)),
         })

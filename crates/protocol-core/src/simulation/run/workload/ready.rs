@@ -8,7 +8,7 @@ use seedfast_boundary::PeerSet;
 use seedfast_harness::checkers::{CompletionType, ConsistencyModel, Datum, OTHER_VALUE};
 use seedfast_harness::sampler::MILLI;
 use seedfast_harness::workloads::{NextOperation, ReadyWorkload, WorkloadKind, WorkloadRequest};
-use seedfast_harness::{EndingProgress, ModelJudge, WorkloadSource, check_history};
+use seedfast_harness::{EndingProgress, HistoryChecker, ModelJudge, WorkloadSource, check_history};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{FailureRecord, Nanos};
 use std::sync::Arc;
@@ -23,6 +23,7 @@ const MAX_READS_PER_OPERATION: u64 = 10;
 pub(super) struct WorkloadMapping<Q, R> {
     pub(super) request: Box<dyn Fn(&WorkloadRequest) -> Q + Send + Sync>,
     pub(super) returned: fn(&R) -> Returned,
+    pub(super) checker: HistoryChecker,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -250,8 +251,9 @@ impl<Q, R> RequestSource<Q, R> for ReadySource<Q, R> {
     fn judge(&self, log: &OperationLog, evidence: &mut Evidence) -> Vec<FailureRecord> {
         let mut judge = ModelJudge::new(self.settings.model.name(), self.settings.model);
         judge.settings = self.settings.check_settings();
-        let mut failures = check_history(&log.history, &judge, evidence.of(judge.name), &|_, _| ())
-            .unwrap_or_else(|malformed| vec![FailureRecord::new("history", malformed.what)]);
+        let mut failures =
+            check_history(&log.history, &judge, self.mapping.checker, evidence.of(judge.name), &|_, _| ())
+                .unwrap_or_else(|malformed| vec![FailureRecord::new("history", malformed.what)]);
         // A weak model permits a read that lacks a write, but not permanently.
         let lost = (0..self.clients.len()).find_map(|client| self.source.ending.lost_writes(client));
         failures.extend(lost.map(|what| FailureRecord::new(DURABILITY, what)));

@@ -1,12 +1,13 @@
 //! Measures the processor time and the memory of the checkers, on Linux, and prints them as lines of JSON.
 //!
-//! `cargo run --release -p seedfast-harness --example histories` checks generated histories of two lengths. With the
+//! `cargo run --release -p seedfast-campaign --example histories` checks generated histories of two lengths. With the
 //! arguments `MODEL FILE..`, it prints the time and the verdict of each file instead.
 
 use seedfast_boundary::random::Random;
+use seedfast_campaign::jepsen::HistoryFile;
 use seedfast_harness::checkers::{
-    Analysis, ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, HistoryFile, OTHER_VALUE,
-    check, generate_transactions,
+    Analysis, ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, OTHER_VALUE, check,
+    generate_transactions,
 };
 use std::error::Error;
 use std::process::Command;

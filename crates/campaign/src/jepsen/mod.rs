@@ -29,7 +29,6 @@
 //! - `echo` ignores a request without a reply, and `kafka` only counts records beyond the last one polled, as `unread`.
 
 mod read;
-pub(crate) mod syntax;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -37,8 +36,8 @@ mod write;
 pub use read::HistoryFile;
 pub use write::json_lines_to_edn;
 
-use super::datum::keyword;
-use super::{CompletionType, Datum};
+use seedfast_harness::checkers::{CompletionType, Datum};
+use seedfast_harness::keyword;
 
 /// One invocation or completion. A field that is absent is null.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,7 +6,8 @@
 use super::envelope::{self, Marking};
 use super::words::{self, ResultForm, split_word};
 use super::{HistoryLine, MARKER};
-use crate::checkers::{ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, JepsenEntry};
+use seedfast_campaign::jepsen::JepsenEntry;
+use seedfast_harness::checkers::{ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource};
 use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// Maximum number of different fields that are cut off the entries of one node.

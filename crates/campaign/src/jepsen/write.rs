@@ -1,6 +1,6 @@
 //! Converts the lines of an exported history into the EDN that Elle reads.
 
-use crate::checkers::Datum;
+use seedfast_harness::checkers::Datum;
 use std::fmt::Write as _;
 
 /// Converts an exported history into EDN, one map on each line. If it has only reads, writes and appends of keys, each

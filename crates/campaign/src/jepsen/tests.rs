@@ -1,7 +1,8 @@
 //! Every format gives the same history, and malformed text is refused with its line.
 
 use super::{HistoryFile, json_lines_to_edn};
-use crate::checkers::Datum;
+use seedfast_harness::checkers::ConsistencyModel::Causal;
+use seedfast_harness::checkers::{Datum, check};
 use std::io::{self, BufReader, Read};
 
 const LINES: &str = r#"{"index":0,"time":0,"process":3,"type":"invoke","f":"cas","value":[null,2]}
@@ -117,7 +118,7 @@ fn malformed_text_is_refused_with_its_line() {
 
 #[test]
 fn numbers_of_equal_value_are_equal() {
-    let numbers = super::syntax::history_value(
+    let numbers = seedfast_harness::history_value(
         "[1.0,-0.0,1E3,-0.0250,25e-1,9007199254740993.0,10e98,18446744073709551610]",
     );
     assert_eq!(
@@ -148,4 +149,14 @@ fn operations_on_keys_become_transactions_for_elle() {
         "{:f :append, :index 0, :key \"k\", :process 2, :time 1, :type :invoke, :value [[:append \"k\" 7]]}\n"
     );
     assert_eq!(read(&edn).as_deref(), Ok(lines));
+}
+
+#[test]
+fn a_causal_file_needs_no_invocations_but_its_processes() {
+    let read = |text: &str| HistoryFile::read_for(&mut text.as_bytes(), Some(Causal));
+    let text =
+        "{:type :ok :f :write :value [x 1] :process 0}\n{:type :ok :f :read :value [x nil] :process 0}";
+    assert_eq!(check(&read(text).unwrap().history, Causal).unwrap().anomalies[0].name, "stale");
+    assert!(read(&text.replace(":process", ":session")).unwrap_err().what.contains("has no `process`"));
+    assert!(HistoryFile::read(&mut text.as_bytes()).is_err());
 }

@@ -1,6 +1,6 @@
 //! The entries that consist of words, such as `a cas 1 2 x` and `a ok`.
 
-use crate::checkers::{CompletionType, Datum};
+use seedfast_harness::checkers::{CompletionType, Datum};
 
 /// Maximum depth of lists in a value.
 const DEEPEST: usize = 16;

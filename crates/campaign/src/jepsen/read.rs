@@ -1,11 +1,11 @@
 //! Reads a whole history: recognises its format, and pairs each completion with its invocation.
 
-use super::syntax::DatumParser;
-use super::{JepsenEntry, keyword};
-use crate::checkers::{
+use super::JepsenEntry;
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use seedfast_harness::checkers::{
     ClientHistory, CompletionType, ConsistencyModel, Datum, EntrySource, MalformedHistory,
 };
-use encoding_rs_io::DecodeReaderBytesBuilder;
+use seedfast_harness::{DatumParser, keyword, malformed_text, mark_final};
 use seedfast_sim::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind};
 
@@ -43,10 +43,8 @@ impl HistoryFile {
         source: &mut dyn BufRead,
         model: Option<ConsistencyModel>,
     ) -> Result<HistoryFile, MalformedHistory> {
-        let is_utf16 = begins_as_utf16(source).map_err(|error| MalformedHistory {
-            operation: None,
-            what: format!("line 1: cannot read further: {error}"),
-        })?;
+        let is_utf16 = begins_as_utf16(source)
+            .map_err(|error| malformed_text(format!("line 1: cannot read further: {error}")))?;
         // UTF-8 passes unchanged, so that the parser refuses damage where a decoder would replace it.
         let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source);
         let mut decoded = BufReader::with_capacity(1 << 16, decoded);
@@ -60,9 +58,7 @@ impl HistoryFile {
         }
         match result {
             Ok(()) => Ok(reader.finish()),
-            Err(why) => {
-                Err(MalformedHistory { operation: None, what: format!("line {}: {why}", reader.line) })
-            }
+            Err(why) => Err(malformed_text(format!("line {}: {why}", reader.line))),
         }
     }
 }
@@ -295,7 +291,9 @@ impl HistoryReader {
                 }
                 let is_final = entry.is_final;
                 let number = self.invoke(process, entry)?;
-                self.file.history.marked_final.extend(is_final.then_some(number));
+                if is_final {
+                    mark_final(&mut self.file.history, number);
+                }
                 self.pending.insert(process, (number, self.line));
                 Ok(())
             }
@@ -342,7 +340,9 @@ impl HistoryReader {
 
     fn complete(&mut self, number: u32, outcome: CompletionType, entry: JepsenEntry) {
         self.file.history.complete(entry.time, EntrySource::Line(self.line), number, outcome, entry.value);
-        self.file.history.marked_final.extend(entry.is_final.then_some(number));
+        if entry.is_final {
+            mark_final(&mut self.file.history, number);
+        }
         if let Some(error) = entry.error {
             self.file.history.set_error(number, &error);
         }

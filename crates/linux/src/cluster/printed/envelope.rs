@@ -2,8 +2,8 @@
 
 use super::MARKER;
 use super::words::{completion, is_function, is_placeholder, split_word};
-use crate::checkers::Datum;
-use crate::judges::fields;
+use seedfast_harness::checkers::Datum;
+use seedfast_harness::find_field;
 use seedfast_sim::NOTICE;
 use std::borrow::Cow;
 
@@ -53,11 +53,11 @@ fn without_labels(text: &str) -> &str {
 fn message_of_named_logger(line: &str) -> Option<(Marking, Cow<'_, str>)> {
     if !line.contains(WORD)
         || line.contains(MARKER.trim_end())
-        || !NAME_FIELDS.iter().any(|name| fields::find(line, name) == Some(WORD))
+        || !NAME_FIELDS.iter().any(|name| find_field(line, name) == Some(WORD))
     {
         return None;
     }
-    let message = MESSAGE_FIELDS.iter().find_map(|name| fields::find(line, name))?;
+    let message = MESSAGE_FIELDS.iter().find_map(|name| find_field(line, name))?;
     let message: Datum = format!("\"{message}\"").parse().ok()?;
     let entry = message.as_text().filter(|text| resembles_entry(text))?;
     Some((Marking::Unbracketed, entry.trim().to_owned().into()))

@@ -1,7 +1,7 @@
 //! The history that programs print, and its judges (`docs/simulating/judges.md`).
 //!
 //! A line passes through `envelope`, which removes what a logger has added, `words` or the reader of JSON, and
-//! `assemble`, which pairs the entries for a [checker](crate::checkers).
+//! `assemble`, which pairs the entries for a [checker](seedfast_harness::checkers).
 //!
 //! The `ID` of an operation is any word that no other pending operation of the node has. The key may be left out if
 //! there is only one object. A value is a number, a word, a quoted string, or `-` for none; `None`, `b'7'` and `{7, 8}`
@@ -24,18 +24,15 @@ mod tests;
 mod verdict;
 mod words;
 
-pub use crate::checkers::verdict::ModelJudge;
-
-use crate::checkers::{ConsistencyModel, EntrySource};
+use crate::record::MARKER;
 use assemble::AssembledHistory;
 use envelope::Marking;
 use seedfast_boundary::{Instant, NodeId};
+use seedfast_harness::ModelJudge;
+use seedfast_harness::checkers::{ConsistencyModel, EntrySource};
+use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{FailureRecord, Violation};
 use std::ops::Range;
-
-/// The beginning of a plain entry.
-pub const MARKER: &str = "[history] ";
 
 /// A line that may be an entry.
 struct HistoryLine {
@@ -58,7 +55,7 @@ impl HistoryLine {
 }
 
 /// The entries that the programs of one run have printed.
-pub struct PrintedHistory {
+pub(crate) struct PrintedHistory {
     /// The host name and the program of each node.
     nodes: Vec<(String, &'static str)>,
     judges: Vec<ModelJudge>,
@@ -70,12 +67,16 @@ pub struct PrintedHistory {
 
 impl PrintedHistory {
     /// Starts a run of nodes with these host names and programs.
-    pub fn new(nodes: Vec<(String, &'static str)>, judges: Vec<ModelJudge>, has_own_judge: bool) -> Self {
+    pub(crate) fn new(
+        nodes: Vec<(String, &'static str)>,
+        judges: Vec<ModelJudge>,
+        has_own_judge: bool,
+    ) -> Self {
         PrintedHistory { nodes, judges, has_own_judge, lines: Vec::new(), evidence: Evidence::default() }
     }
 
     /// Takes a line that a node logged, and ignores it unless it may belong to the history.
-    pub fn line(&mut self, at: Instant, node: NodeId, mut text: &str) {
+    pub(crate) fn line(&mut self, at: Instant, node: NodeId, mut text: &str) {
         while let Some(end) = envelope::end_of_first_entry(text) {
             self.push(at, node, &text[..end]);
             text = &text[end..];
@@ -96,13 +97,7 @@ impl PrintedHistory {
     }
 
     /// Applies each judge. Operations that none of them selects are checked against the usual model of their kind.
-    ///
-    /// # Errors
-    /// The first judge that is violated, or `history` for a line that begins with the marker and is no entry.
-    pub fn judge(&mut self) -> Result<(), Violation> {
-        FailureRecord::verdict(&self.failures())
-    }
-
+    /// A line that begins with the marker and is no entry violates `history`.
     pub(crate) fn failures(&mut self) -> Vec<FailureRecord> {
         let mut evidence = Evidence::default();
         let mut failures = Vec::new();
@@ -114,13 +109,13 @@ impl PrintedHistory {
         failures
     }
 
-    /// Reports what [`judge`](Self::judge) has examined.
-    pub fn evidence(&self, evidence: &mut Evidence) {
+    /// Reports what [`failures`](Self::failures) has examined.
+    pub(crate) fn evidence(&self, evidence: &mut Evidence) {
         evidence.merge(&self.evidence);
     }
 
     /// Exports all operations.
-    pub fn json_lines(&self) -> String {
+    pub(crate) fn json_lines(&self) -> String {
         self.assemble(&|_| true).history.json_lines()
     }
 

@@ -1,6 +1,8 @@
 //! Parses values of JSON (RFC 8259) and EDN from a stream, so that the text of a long history is never in memory.
+//!
+//! The readers of histories lie in `seedfast-campaign`. The parser is here because [`Datum`] implements [`FromStr`] with it.
 
-use crate::checkers::Datum;
+use super::Datum;
 use seedfast_sim::sorting::SharedSort;
 use std::io::{BufRead, ErrorKind};
 use std::str::FromStr;
@@ -14,7 +16,7 @@ const MAX_TOKEN: usize = 64 << 20;
 const DAMAGED_UTF16: &str = "the text is damaged UTF-16, or has the replacement character U+FFFD";
 
 /// A parser with its place in the input. An error is a sentence without the line.
-pub(super) struct DatumParser<'a> {
+pub struct DatumParser<'a> {
     source: &'a mut dyn BufRead,
     /// A copy of the source's buffer, which saves a virtual call for each byte.
     chunk: Vec<u8>,
@@ -26,11 +28,11 @@ pub(super) struct DatumParser<'a> {
     normalises_numbers: bool,
     /// Whether the source was converted from UTF-16. The decoder turns all damage into U+FFFD, which is then refused,
     /// because different values would compare equal.
-    pub(super) was_utf16: bool,
+    pub was_utf16: bool,
     /// The line of the next byte, counted from 1.
-    pub(super) line: u32,
+    pub line: u32,
     /// The error that ended the input early.
-    pub(super) read_error: Option<std::io::Error>,
+    pub read_error: Option<std::io::Error>,
 }
 
 fn is_in_word(byte: u8) -> bool {
@@ -71,7 +73,8 @@ fn normal_form(number: &str) -> Option<Datum> {
 }
 
 impl<'a> DatumParser<'a> {
-    pub(super) fn new(source: &'a mut dyn BufRead) -> Self {
+    /// Begins at the first line of `source`.
+    pub fn new(source: &'a mut dyn BufRead) -> Self {
         DatumParser {
             source,
             chunk: Vec::new(),
@@ -85,8 +88,9 @@ impl<'a> DatumParser<'a> {
         }
     }
 
+    /// Returns the next byte.
     #[inline]
-    pub(super) fn peek(&mut self) -> Option<u8> {
+    pub fn peek(&mut self) -> Option<u8> {
         self.chunk.get(self.offset).copied().or_else(|| self.refill(0))
     }
 
@@ -123,11 +127,12 @@ impl<'a> DatumParser<'a> {
     }
 
     /// Consumes the next byte if it is this one.
-    pub(super) fn accept(&mut self, byte: u8) -> bool {
+    pub fn accept(&mut self, byte: u8) -> bool {
         self.peek() == Some(byte) && self.take().is_some()
     }
 
-    pub(super) fn unexpected(&mut self, expected: &str) -> String {
+    /// Returns the error that the next byte is not what was `expected`.
+    pub fn unexpected(&mut self, expected: &str) -> String {
         match self.peek() {
             None => format!("expected {expected}, but the text ends"),
             Some(_) if self.was_utf16 && self.chunk[self.offset..].starts_with("\u{fffd}".as_bytes()) => {
@@ -173,7 +178,7 @@ impl<'a> DatumParser<'a> {
     }
 
     /// Returns the rest of the line, and stays before its end.
-    pub(super) fn rest_of_line(&mut self) -> Result<String, String> {
+    pub fn rest_of_line(&mut self) -> Result<String, String> {
         self.token.clear();
         self.extend_token(|byte| byte != b'\n' && byte != b'\r')?;
         if self.was_utf16 {
@@ -183,7 +188,7 @@ impl<'a> DatumParser<'a> {
     }
 
     /// Skips white space, and returns the next byte.
-    pub(super) fn skip_space(&mut self) -> Option<u8> {
+    pub fn skip_space(&mut self) -> Option<u8> {
         while self.peek()?.is_ascii_whitespace() {
             self.take();
         }
@@ -191,7 +196,7 @@ impl<'a> DatumParser<'a> {
     }
 
     /// Skips what EDN ignores: white space, commas, comments and discarded values. Returns the next byte.
-    pub(super) fn skip_ignored(&mut self, depth: usize) -> Result<Option<u8>, String> {
+    pub fn skip_ignored(&mut self, depth: usize) -> Result<Option<u8>, String> {
         loop {
             match self.skip_space() {
                 Some(b',') => self.offset += 1,
@@ -332,7 +337,8 @@ impl<'a> DatumParser<'a> {
         self.collection(start, is_map)
     }
 
-    pub(super) fn edn(&mut self, depth: usize) -> Result<Datum, String> {
+    /// Parses a value of EDN that lies within `depth` collections.
+    pub fn edn(&mut self, depth: usize) -> Result<Datum, String> {
         Self::check_depth(depth)?;
         let Some(opening @ (b'"' | b'[' | b'(' | b'{' | b'#' | b'\\')) = self.skip_ignored(depth)? else {
             return self.edn_word().map(|value| self.normalised(value));
@@ -394,7 +400,7 @@ impl<'a> DatumParser<'a> {
     }
 
     /// Parses the map of an entry. Its first key shows the notation: a string in JSON, a keyword in EDN.
-    pub(super) fn entry(&mut self) -> Result<Datum, String> {
+    pub fn entry(&mut self) -> Result<Datum, String> {
         if self.accept(b'#') {
             self.word()?;
             self.skip_space();

@@ -3,11 +3,11 @@
 use super::assemble::AssembledHistory;
 use super::envelope::Marking;
 use super::{HistoryLine, ModelJudge, PrintedHistory};
-use crate::checkers::verdict::{check_history, expect_results};
-use crate::checkers::{
+use seedfast_harness::checkers::{
     CheckSettings, ClientHistory, ClientOperation, ConsistencyModel, Datum, HistoryKind, check_with,
 };
-use crate::judges::quoted;
+use seedfast_harness::judges::quoted;
+use seedfast_harness::{check_history, expect_results};
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
 use seedfast_sim::{BTreeMap, FailureRecord, QuotedLine};
 
@@ -120,7 +120,7 @@ impl PrintedHistory {
         let name_line = |last: &ClientOperation, failure: &mut FailureRecord| {
             self.name_line(assembled, last, &judge.settings, failure);
         };
-        let mut failures = check_history(history, judge, evidence, &name_line)
+        let mut failures = check_history(history, judge, check_with, evidence, &name_line)
             .map_err(|malformed| vec![FailureRecord::new(HISTORY, malformed.what)])?;
         if failures.is_empty() {
             return Ok(());

@@ -2,6 +2,7 @@
 
 use super::{ModelJudge, PrintedHistory};
 use seedfast_boundary::{Instant, NodeId};
+use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::Evidence;
 
 /// Prints each of the entries between `|` in the place of the `@` in `form`.
@@ -18,7 +19,7 @@ fn printed(model: &str, form: &str, entries: &str) -> PrintedHistory {
 /// Returns the invariant that was violated, or else the kinds of the warnings.
 fn verdict(model: &str, form: &str, entries: &str) -> String {
     let mut history = printed(model, form, entries);
-    if let Err(violation) = history.judge() {
+    if let Err(violation) = FailureRecord::verdict(&history.failures()) {
         println!("{}", violation.what);
         return violation.invariant;
     }
@@ -158,7 +159,7 @@ fn plain_lines_keep_their_keys_and_their_export() {
 #[test]
 fn a_violation_names_the_first_illegal_line() {
     let entries = "a append 1 x|a ok|a append 2 x|a ok|b list - x|b ok 2 1|c list - x|c ok 2 1";
-    let what = printed("", PLAIN, entries).judge().unwrap_err().what;
+    let what = FailureRecord::verdict(&printed("", PLAIN, entries).failures()).unwrap_err().what;
     assert!(
         what.contains(r#"list-0 ("x") is not"#) && what.ends_with(r#"logged "[history] b ok 2 1""#),
         "{what}"
@@ -169,7 +170,7 @@ fn a_violation_names_the_first_illegal_line() {
 fn a_read_of_the_initial_value_is_not_the_illegal_line() {
     let mut history = printed("kv", PLAIN, "a read|a ok 0|b write 1|b ok|c read|c ok 0");
     history.judges[0].settings.initial_value = 0.into();
-    let what = history.judge().unwrap_err().what;
+    let what = FailureRecord::verdict(&history.failures()).unwrap_err().what;
     assert!(what.ends_with(r#"logged "[history] c ok 0""#), "{what}");
 }
 
