@@ -40,7 +40,6 @@ mod show;
 mod shrink;
 mod store;
 pub mod testing;
-pub mod traffic;
 mod why;
 
 pub use base::{identity, user_error};
@@ -74,10 +73,7 @@ pub use run::events::matches_words;
 pub use run::execute::{execute, run};
 pub use run::extra_runs::extra_run;
 pub use run::failure_kind::{FailureKind, is_panic_kind, is_same_kind, panic_kind, without_folders};
-pub use run::known::{
-    AMQP, ITEM_MARK, KnownTally, MONGODB, TO_REVIEW, former_stream_key, known_exit, review_items, short_id,
-    was_unnamed,
-};
+pub use run::known::{ITEM_MARK, KnownTally, TO_REVIEW, known_exit, review_items, short_id};
 pub use run::monitor::{ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition};
 pub use run::pool::{PooledRun, RunPool, run_one};
 pub use run::template::template;
@@ -95,7 +91,7 @@ pub use {
     base::{duration, files, layout, names, panics, seeds, stamp, text},
     commands::replay,
     engine::{campaign, tally},
-    explain::debugger::CoreFiles,
+    explain::{debugger::CoreFiles, programs},
     run::{events::VIOLATION, executor, rerun},
     store::{recorded, scenario_files},
 };

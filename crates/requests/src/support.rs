@@ -1,8 +1,9 @@
 //! Connects this crate to campaigns.
 
+use crate::explain::ProgramReports;
 use crate::faults::again::FindingSchedules;
 use crate::faults::{drawn, survey};
-use crate::wire::{ScriptNames, TrafficDecoder};
+use seedfast_campaign::programs::install_program_views;
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{
     Census, NumberedSchedules, RepeatedExploration, RequestSupport, RequestSurvey, Trial,
@@ -16,16 +17,13 @@ use std::time::{Duration, Instant};
 
 struct ProgramRequests;
 
-/// Gives the campaigns of this process the decoders and the faults at requests.
+/// Gives the campaigns of this process the faults at requests, and the views of programs.
 pub fn install() {
     install_request_support(&ProgramRequests);
+    install_program_views(&ProgramReports);
 }
 
 impl RequestSupport for ProgramRequests {
-    fn decoder(&self) -> Box<dyn TrafficDecoder> {
-        Box::new(ScriptNames::default())
-    }
-
     fn survey(
         &self,
         settings: &RequestSurvey,

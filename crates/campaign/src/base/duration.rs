@@ -72,7 +72,7 @@ pub(crate) fn exact(time: Duration) -> String {
 }
 
 /// Formats a time or a duration to the millisecond.
-pub(crate) fn time(nanos: u64) -> String {
+pub fn time(nanos: u64) -> String {
     format!("{}.{:03} s", nanos / 1_000_000_000, nanos % 1_000_000_000 / 1_000_000)
 }
 

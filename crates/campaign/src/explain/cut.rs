@@ -1,11 +1,12 @@
 //! The state of a run at one moment, for `replay --at`. A prefix of the trace is a consistent cut, because no message
 //! is received before it is sent.
 
-use super::{seconds, section, threads};
+use super::programs::program_views;
+use super::{seconds, section};
 use crate::base::text::count;
 use crate::run::events::{self, Descriptions, EventFormatter};
 use seedfast_sim::BTreeMap;
-use seedfast_sim::explanation::{Explanation, ProgramSnapshot};
+use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::{Actor, Event, EventKind, SendOutcome, TurnCause};
 
 /// A vector clock: for each node and client, the number of its inputs that happened before.
@@ -112,22 +113,6 @@ impl<'a> ConsistentCut<'a> {
     }
 }
 
-fn program_lines(program: &ProgramSnapshot) -> Vec<String> {
-    let mut lines = Vec::new();
-    for thread in &program.threads {
-        lines.push(threads::heading(thread));
-        lines.extend(threads::backtrace(&thread.frames, usize::MAX).iter().map(|frame| format!("  {frame}")));
-    }
-    if lines.is_empty() {
-        lines.push("no program runs".to_owned());
-    }
-    lines.extend(program.descriptors.iter().map(|(number, object)| format!("descriptor {number}: {object}")));
-    lines.extend(
-        program.files.iter().map(|(path, length)| format!("file {path}: {}", count(*length, "byte"))),
-    );
-    lines
-}
-
 /// Formats the state at the end of `trace`. `states` has what the processes of a protocol report about themselves.
 pub(crate) fn lines(
     trace: &[u8],
@@ -146,7 +131,7 @@ pub(crate) fn lines(
         let mut own =
             vec![format!("vector clock [{}]", cut.actors.keys().map(entry).collect::<Vec<_>>().join(", "))];
         match (program(actor), node(actor).and_then(|node| states.get(node)?.as_ref())) {
-            (Some(program), _) => own.extend(program_lines(program)),
+            (Some(program), _) => own.extend(program_views().state_lines(program)),
             (None, Some(state)) => own.extend(state.lines().map(str::to_owned)),
             (None, None) => own.extend(state.last_observation.iter().map(|event| {
                 format!("last observation: {}", EventFormatter::new(words).format_event(event).trim_start())

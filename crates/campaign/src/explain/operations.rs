@@ -5,22 +5,29 @@ use serde_json::Value;
 
 /// How an operation ended for its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PlottedResult {
+pub enum PlottedResult {
+    /// It took effect.
     Succeeded,
+    /// It was refused, or got an error.
     Failed,
     /// The client gave up, or the run ended.
     Unknown,
 }
 
 /// One operation of a client.
-pub(crate) struct PlottedOperation {
-    pub(crate) client: String,
-    pub(crate) request: String,
-    pub(crate) reply: String,
-    pub(crate) began: Nanos,
+pub struct PlottedOperation {
+    /// The name of the client.
+    pub client: String,
+    /// The request in words.
+    pub request: String,
+    /// The reply in words, or that there was none.
+    pub reply: String,
+    /// When the request was sent.
+    pub began: Nanos,
     /// `None` if it was still open at the end of the run.
-    pub(crate) ended: Option<Nanos>,
-    pub(crate) result: PlottedResult,
+    pub ended: Option<Nanos>,
+    /// How it ended.
+    pub result: PlottedResult,
 }
 
 fn words(entry: &Value, fields: &[&str]) -> String {

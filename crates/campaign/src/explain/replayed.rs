@@ -1,7 +1,8 @@
 //! What `replay` prints beside the summary of a run.
 
 use super::faults::{self, FaultWording};
-use super::{DIAGNOSIS_SLOWDOWN, action_lines, cut, explain, inputs, section};
+use super::programs::program_views;
+use super::{DIAGNOSIS_SLOWDOWN, cut, explain, inputs, section};
 use crate::base::interrupt;
 use crate::base::user_error::UserError;
 use crate::base::watchdog::guarded;
@@ -84,7 +85,7 @@ pub(crate) fn details(
             };
             let mut actions: Vec<_> = explanation.actions.iter().filter(is_wanted).collect();
             actions.retain(|action| action.kind != ActionKind::Fault || !action.text.is_empty());
-            let mut all = action_lines(explanation, &actions, usize::MAX);
+            let mut all = program_views().action_lines(explanation, &actions);
             let words = options.kind.iter().map(|word| if word == "log" { "logs: " } else { word });
             all.retain(|line| options.kind.is_empty() || words.clone().any(|word| line.contains(word)));
             lines.extend(section("all that the programs did", all));

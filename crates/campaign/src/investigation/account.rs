@@ -2,7 +2,8 @@
 
 use crate::base::text::{clipped, count, masked_violation_lines, violation_lines, wrapped};
 use crate::explain::faults::{self, FailureClue, FaultCourse, FaultWording, InjectedFault};
-use crate::explain::{self, FailureStory, HEADING_LINES, at_most, seconds, section};
+use crate::explain::programs::program_views;
+use crate::explain::{HEADING_LINES, at_most, seconds, section};
 use crate::run::events;
 use crate::run::failure_kind::FailureKind;
 use crate::run::trial::Trial;
@@ -118,7 +119,7 @@ impl RunAccount<'_> {
         }
         let room = most.saturating_sub(lines.len());
         if let Some(explanation) = &self.explanation {
-            lines.extend(explain::sections(explanation, room));
+            lines.extend(program_views().sections(explanation, room));
             lines.truncate(most);
         } else if let Some(drawing) = drawing {
             let is_listed =
@@ -209,7 +210,7 @@ impl RunAccount<'_> {
             return faults.map(fault_row).collect();
         }
         let clues = match self.explanation.as_ref().zip(self.failure()) {
-            Some((explanation, failure)) => FailureStory::new(explanation, failure).clues(),
+            Some((explanation, failure)) => program_views().story(explanation, failure).clues(),
             None => {
                 // A protocol's scene names the nodes only in its sentence.
                 let is_named = |node: &u8| names_node(what, names.of(*node));

@@ -4,7 +4,7 @@ use crate::base::user_error::UserError;
 use crate::run::failure_kind::{FailureKind, without_folders};
 use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
 use seedfast_sim::{
-    FAULT_AT_REQUEST, KEY_MARK, KnownFailures, NO_RECOVERY, Outcome, RequestDeviation, Scenario, Violation,
+    FAULT_AT_REQUEST, KnownFailures, NO_RECOVERY, Outcome, RequestDeviation, Scenario, Violation,
 };
 use serde::{Deserialize, Serialize};
 
@@ -13,24 +13,6 @@ pub const TO_REVIEW: &str = "to-review";
 
 /// What precedes the fault in the kind of an item.
 pub const ITEM_MARK: &str = "; fault: ";
-
-/// The first word of the names of requests over AMQP.
-pub const AMQP: &str = "AMQP";
-/// The first word of the names of requests to MongoDB.
-pub const MONGODB: &str = "MongoDB";
-
-/// Whether 0.1.4 had no name for a request.
-pub fn was_unnamed(request: &str) -> bool {
-    matches!(request.split_once(' '), Some((AMQP | MONGODB, _)))
-}
-
-/// Returns the option that 0.1.5 took for the key of an `XREAD` or an `XREADGROUP`, if a shape or a kind ends in one.
-pub fn former_stream_key(name: &str) -> Option<&str> {
-    let (request, key) = name.split_once(KEY_MARK)?;
-    let is_option =
-        ["BLOCK", "COUNT", "GROUP", "STREAMS"].iter().any(|option| option.eq_ignore_ascii_case(key));
-    (request.contains("XREAD") && is_option).then_some(key)
-}
 
 /// Returns the items to review, each after its kind.
 pub fn review_items(evidence: &Evidence) -> impl Iterator<Item = (FailureKind, EvidenceWarning<'_>)> {

@@ -4,7 +4,7 @@ use super::Drawing;
 use super::picture::Picture;
 use super::record::{ShownRecord, WORLD};
 use crate::base::secrets::mask_data;
-use crate::explain::{FailureStory, WindowLine};
+use crate::explain::programs::{ProgramStory, WindowLine, program_views};
 use crate::shrink::case::time;
 use seedfast_sim::explanation::{ActionKind, ProgramAction};
 use seedfast_sim::{BTreeSet, Nanos};
@@ -36,14 +36,17 @@ pub(super) fn causal_past(picture: &Picture) -> Vec<bool> {
 
 impl Drawing {
     /// Returns the story of the violation, if the run is one of programs.
-    pub(crate) fn story_of_programs(&self) -> Option<FailureStory<'_>> {
-        Some(FailureStory::new(self.explanation.as_ref()?, self.outcome.failures.first()?))
+    pub(crate) fn story_of_programs(&self) -> Option<Box<dyn ProgramStory + '_>> {
+        // A protocol has no views, so they are asked for last.
+        let explanation = self.explanation.as_ref()?;
+        let failure = self.outcome.failures.first()?;
+        Some(program_views().story(explanation, failure))
     }
 
     /// Returns all faults and about `most` other lines from the time `first` to `last`, and `around` lines on either side.
     pub(crate) fn excerpt(
         &self,
-        story: Option<&FailureStory<'_>>,
+        story: Option<&dyn ProgramStory>,
         (first, last): (Nanos, Nanos),
         most: usize,
         around: usize,

@@ -229,7 +229,7 @@ fn draw(
         }
         faults::reword(explanation, &picture.faults);
         if operations.is_empty() {
-            operations = explain::client_requests(explanation);
+            operations = explain::programs::program_views().client_requests(explanation);
         }
     }
     let mut instants = Vec::new();

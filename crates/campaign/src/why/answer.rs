@@ -104,7 +104,7 @@ impl WhyAnswer<'_> {
             let (also, around) = if rank == 0 { ("", AROUND) } else { (" also", 0) };
             let (when, before, after) = (self.when(rise), share(rise.before), share(rise.after));
             let _ = writeln!(text, "\n  The share{also} rises {when}, from {before} to {after}:");
-            let events = self.drawing.excerpt(story.as_ref(), self.window(rise), INSIDE, around);
+            let events = self.drawing.excerpt(story.as_deref(), self.window(rise), INSIDE, around);
             for line in &events.lines {
                 let _ = writeln!(text, "  {} {}", if line.is_inside { '>' } else { ' ' }, line.text);
             }
@@ -129,7 +129,7 @@ impl WhyAnswer<'_> {
         let story = self.drawing.story_of_programs();
         let window = |rise: &Rise| {
             let (from, to) = self.window(rise);
-            let events = self.drawing.excerpt(story.as_ref(), (from, to), INSIDE, 0);
+            let events = self.drawing.excerpt(story.as_deref(), (from, to), INSIDE, 0);
             let inside = events.lines.iter().filter(|line| line.is_inside);
             json!({
                 "from": from,

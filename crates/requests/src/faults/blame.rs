@@ -5,11 +5,12 @@ use super::judge::{self, RequestVerdict};
 use super::symptoms::{are_alike, is_of_test};
 use super::{story, traffic};
 use crate::wire::shape::DataAccess;
+use crate::wire::{AMQP, MONGODB};
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{
-    FINDING, FailureKind, RequestGroup, RequestTally, Trial, former_stream_key, known_exit, mask, short_id,
-    was_unnamed,
+    FINDING, FailureKind, RequestGroup, RequestTally, Trial, known_exit, mask, short_id,
 };
+use seedfast_sim::KEY_MARK;
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::{
     Nanos, Outcome, RequestDeviation, RequestFault, RequestLabel, SuiteTest, TestEnding, TestExecution,
@@ -209,4 +210,17 @@ impl RunComparison<'_> {
         }
         Ok(None)
     }
+}
+
+/// Whether 0.1.4 had no name for a request.
+fn was_unnamed(request: &str) -> bool {
+    matches!(request.split_once(' '), Some((AMQP | MONGODB, _)))
+}
+
+/// Returns the option that 0.1.5 took for the key of an `XREAD` or an `XREADGROUP`, if a shape or a kind ends in one.
+fn former_stream_key(name: &str) -> Option<&str> {
+    let (request, key) = name.split_once(KEY_MARK)?;
+    let is_option =
+        ["BLOCK", "COUNT", "GROUP", "STREAMS"].iter().any(|option| option.eq_ignore_ascii_case(key));
+    (request.contains("XREAD") && is_option).then_some(key)
 }

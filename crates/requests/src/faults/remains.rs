@@ -9,9 +9,9 @@ use super::comparison::ControlRunner;
 use super::symptoms::RunSymptoms;
 use crate::wire::shape::{DataAccess, RequestShape};
 use crate::wire::{self, WireProtocol};
+use crate::wire::{AMQP, MONGODB};
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_campaign::user_error::UserError;
-use seedfast_campaign::{AMQP, MONGODB};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Conversation, Nanos, RequestFault, RequestPlace, RunActivity, TestEnding};
 

@@ -3,8 +3,7 @@
 use super::resends::MARGIN;
 use crate::wire::shape::{DataAccess, RequestShape};
 use crate::wire::{
-    self, ExchangeTraits, ScriptNames, TrafficDecoder, TypedRequest, WireExchange, WireMessage, WireProtocol,
-    printable,
+    self, ExchangeTraits, ScriptNames, TypedRequest, WireExchange, WireMessage, WireProtocol, printable,
 };
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Conversation, Nanos, RequestPlace, StreamWrite};

@@ -55,6 +55,7 @@
 
 mod amqp;
 mod compression;
+mod exchange;
 mod fields;
 #[cfg(test)]
 mod fuzz;
@@ -76,14 +77,24 @@ mod sql;
 mod statement;
 #[cfg(test)]
 mod tests;
+pub(crate) mod text;
+pub(crate) mod timeline;
 #[cfg(test)]
 mod value_tests;
 
 use std::ops::Range;
 
+pub(crate) use exchange::{
+    DataAccess, ExchangeTraits, HTTP2_PREFACE, TrafficExchange, WireMessage, WireProtocol, unreadable,
+};
 pub(crate) use request::TypedRequest;
 pub(crate) use scripts::ScriptNames;
-pub(crate) use seedfast_campaign::traffic::*;
+pub(crate) use text::{CUT_MARK, printable};
+
+/// The first word of the names of requests over AMQP.
+pub(crate) const AMQP: &str = "AMQP";
+/// The first word of the names of requests to MongoDB.
+pub(crate) const MONGODB: &str = "MongoDB";
 
 /// An exchange with all that a decoder has understood of its request.
 pub(crate) type WireExchange = TrafficExchange<TypedRequest>;

@@ -1,7 +1,7 @@
 //! Names the scripts of Redis. A client sends the source once, on any connection, and from then on only its SHA-1.
 
 use super::text::escaped;
-use super::{TrafficDecoder, TrafficExchange, WireExchange, WireProtocol};
+use super::{TrafficExchange, WireExchange, WireProtocol};
 use seedfast_campaign::{clipped, mask_data};
 use seedfast_sim::BTreeMap;
 
@@ -84,8 +84,9 @@ impl ScriptNames {
     }
 }
 
-impl TrafficDecoder for ScriptNames {
-    fn decode(
+impl ScriptNames {
+    /// Decodes a connection as [`decode`](super::decode) does, and learns the scripts in it.
+    pub(crate) fn decode(
         &mut self,
         client: &[u8],
         server: &[u8],
@@ -103,7 +104,7 @@ impl TrafficDecoder for ScriptNames {
     }
 
     /// Replaces the digests in the text of a request by the names.
-    fn complete(&self, text: &mut String) {
+    pub(crate) fn complete(&self, text: &mut String) {
         if !self.0.is_empty() {
             let named =
                 |word: &str| self.get(word).map_or_else(|| word.to_owned(), |name| format!("<{name}>"));

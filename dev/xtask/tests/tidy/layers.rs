@@ -36,7 +36,7 @@ fn points_upwards(layers: &str, file: &str, code: &str) -> bool {
 fn each_layer_of_linux_uses_only_those_below_it() {
     let crates = [
         ("crates/linux/src/", "platform kernel job"),
-        ("crates/requests/src/", "wire faults support"),
+        ("crates/requests/src/", "wire faults explain support"),
         (
             "crates/kernel/src/",
             "file_system lifecycle platform kernel/base kernel/file_system kernel/settings kernel/progress",
@@ -52,7 +52,7 @@ fn each_layer_of_linux_uses_only_those_below_it() {
 
 #[test]
 fn each_room_of_campaign_uses_only_those_before_it() {
-    let rooms = "base jepsen otlp run store options traffic explore engine explain shrink show why play investigation report commands testing cli";
+    let rooms = "base jepsen otlp run store options explore engine explain shrink show why play investigation report commands testing cli";
     let found = lines(rust(), |name, code| {
         let Some(file) = name.strip_prefix("crates/campaign/src/") else { return false };
         if !rooms.split(' ').any(|room| words(file).next() == Some(room)) {

@@ -11,7 +11,8 @@ mod stops;
 mod tracker;
 
 pub(crate) use lasting::{clock_corrections, wrong_clocks};
-pub(crate) use ranking::{FailureClue, is_same_kind, most_relevant};
+pub use ranking::FailureClue;
+pub(crate) use ranking::{is_same_kind, most_relevant};
 pub use sentences::FaultWording;
 pub(crate) use sentences::{of_disk, of_network, share};
 pub(crate) use settings::{is_fault_setting, of_setting};

@@ -18,14 +18,15 @@ const UNRELATED: f64 = 0.1;
 const REPETITION: f64 = 0.6;
 
 /// Something that belongs to a failure: a request, a printed line, or the violation itself.
-pub(crate) struct FailureClue {
+pub struct FailureClue {
     /// The nodes that took part; empty if they are not known.
-    pub(crate) nodes: Vec<u8>,
-    pub(crate) during: RangeInclusive<Nanos>,
+    pub nodes: Vec<u8>,
+    /// When it was under way.
+    pub during: RangeInclusive<Nanos>,
     /// Whether it failed or was slow.
-    pub(crate) is_troubled: bool,
+    pub is_troubled: bool,
     /// How certainly it belongs to the failure, from 0 to 1.
-    pub(crate) weight: f64,
+    pub weight: f64,
 }
 
 /// Returns how much a fault disturbs a program, from 0 to 1.

@@ -11,7 +11,6 @@ use crate::base::user_error::UserError;
 use crate::run::pool::{PooledRun, RunPool, run_one};
 use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
-use crate::traffic::TrafficDecoder;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::{Outcome, Plan, RequestDeviation, Scenario, SuiteTest, World};
 use std::ops::ControlFlow;
@@ -25,11 +24,8 @@ pub const TOO_LONG: &str = "it is too long for this --for; select it with --test
 
 static SUPPORT: OnceLock<&'static dyn RequestSupport> = OnceLock::new();
 
-/// The decoders, and the faults at requests.
+/// The faults at requests.
 pub trait RequestSupport: Sync {
-    /// Returns a decoder for the connections of one run.
-    fn decoder(&self) -> Box<dyn TrafficDecoder>;
-
     /// Runs these tests without faults, or the cluster if there are none, and numbers the schedules. `progress` receives
     /// the number of tests that have run and whether any has a request, and can leave out the others.
     fn survey(

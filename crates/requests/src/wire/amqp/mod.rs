@@ -6,8 +6,8 @@ mod tests;
 
 use super::request::{DataAccess, TypedRequest, is_among};
 use super::{WireCursor, WireExchange, WireMessage};
+use crate::wire::AMQP;
 use methods::{AmqpMethod, ChannelId, methods};
-use seedfast_campaign::AMQP;
 use seedfast_sim::BTreeMap;
 use std::collections::VecDeque;
 

@@ -8,8 +8,8 @@ use super::compression::MOST_INFLATED;
 use super::request::{DataAccess, TypedRequest, is_among};
 use super::text::{described, escaped};
 use super::{WireCursor, WireExchange, WireMessage};
+use crate::wire::MONGODB;
 use bson::{BsonDocument, BsonValue, sized};
-use seedfast_campaign::MONGODB;
 use seedfast_sim::BTreeMap;
 use std::ops::Range;
 

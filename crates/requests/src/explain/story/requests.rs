@@ -1,7 +1,7 @@
 //! The requests of clients as operations, for a run that has no history.
 
 use super::exchanges::{StoryExchange, exchanges};
-use crate::explain::operations::{PlottedOperation, PlottedResult};
+use seedfast_campaign::programs::{PlottedOperation, PlottedResult};
 use seedfast_sim::BTreeSet;
 use seedfast_sim::explanation::Explanation;
 

@@ -4,7 +4,7 @@ use super::precedents::has_succeeded;
 use super::{ANCHORS, CARRIER, CLOSE, LEAST, NAMED, STRUCK, StepRating, UNUSUAL};
 use crate::explain::story::steps::StoryStep;
 use crate::explain::story::words::words;
-use crate::traffic::timeline::StoryMoment;
+use crate::wire::timeline::StoryMoment;
 use seedfast_sim::BTreeSet;
 use seedfast_sim::explanation::{ActionKind, ActionVerb};
 use seedfast_sim::sorting::SharedSort;

@@ -25,14 +25,8 @@ fn grouped<'a>(actions: &'a [&'a ProgramAction]) -> Vec<ActionGroup<'a>> {
     actions.chunk_by(is_continued).collect()
 }
 
-/// Formats the last of these actions in at most `most` lines.
-pub(crate) fn action_lines(
-    explanation: &Explanation,
-    actions: &[&ProgramAction],
-    most: usize,
-) -> Vec<String> {
-    let groups = grouped(actions);
-    groups[groups.len().saturating_sub(most)..].iter().map(|group| line(explanation, group)).collect()
+pub(super) fn lines(explanation: &Explanation, actions: &[&ProgramAction]) -> Vec<String> {
+    grouped(actions).iter().map(|group| line(explanation, group)).collect()
 }
 
 fn line(explanation: &Explanation, group: ActionGroup<'_>) -> String {

@@ -5,7 +5,7 @@
 
 use super::steps::StoryStep;
 use super::words::{has_digit, without_timestamp, words};
-use crate::traffic::timeline::{is_small_number, occurrences};
+use crate::wire::timeline::{is_small_number, occurrences};
 use seedfast_sim::explanation::ActionKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{BTreeMap, BTreeSet};

@@ -1,10 +1,9 @@
 //! Joins the events of sockets into connections, and finds when each message was written and read.
 
 use super::steps::PROMPT;
-use crate::explore::requests::request_support;
-use crate::traffic::timeline::StoryMoment;
-use crate::traffic::{
-    self, DataAccess, ExchangeTraits, TrafficDecoder, TrafficExchange, WireMessage, WireProtocol, printable,
+use crate::wire::timeline::StoryMoment;
+use crate::wire::{
+    self, DataAccess, ExchangeTraits, ScriptNames, TrafficExchange, WireMessage, WireProtocol, printable,
 };
 use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::{Explanation, ProgramAction, SocketChannel, TrafficEvent, TrafficKind};
@@ -151,7 +150,7 @@ fn written_text<'a>(writes: impl IntoIterator<Item = &'a TrafficEvent>) -> Strin
     for write in writes {
         bytes.extend(&write.bytes);
         if write.bytes.len() < write.length {
-            return printable(&bytes) + traffic::CUT_MARK;
+            return printable(&bytes) + wire::CUT_MARK;
         }
     }
     printable(&bytes)
@@ -176,7 +175,7 @@ fn undecoded(
     has_replies: bool,
 ) -> Vec<TrafficExchange> {
     let writes = &client.writes[client.writes.partition_point(|write| write.range.start < from[0])..];
-    if let Some(text) = traffic::unreadable(&joined(&writes[..writes.len().min(OPENING_WRITES)])) {
+    if let Some(text) = wire::unreadable(&joined(&writes[..writes.len().min(OPENING_WRITES)])) {
         let mut exchange = TrafficExchange::of_request(writes[0].range.clone(), text.into());
         exchange.traits.is_one_way = true;
         return vec![exchange];
@@ -204,12 +203,12 @@ fn decoded(
     sides: &[OneWayStream<'_>; 2],
     port: u16,
     has_replies: bool,
-    decoder: &mut Option<Box<dyn TrafficDecoder>>,
+    decoder: &mut ScriptNames,
 ) -> (WireProtocol, Vec<TrafficExchange>) {
     if sides[0].opened.is_none() {
         return (WireProtocol::Unknown, undecoded(sides, [0; 2], false));
     }
-    let mut known = || decoder.as_mut()?.decode(&sides[0].bytes()?, &sides[1].bytes()?, port);
+    let mut known = || decoder.decode(&sides[0].bytes()?, &sides[1].bytes()?, port);
     let Some((protocol, mut exchanges)) = known() else {
         return (WireProtocol::Unknown, undecoded(sides, [0; 2], has_replies));
     };
@@ -281,7 +280,7 @@ fn of_connection<'a>(
     sides: &[OneWayStream<'a>; 2],
     channel: SocketChannel,
     has_replies: bool,
-    decoder: &mut Option<Box<dyn TrafficDecoder>>,
+    decoder: &mut ScriptNames,
 ) -> Vec<StoryExchange<'a>> {
     let ends = [sides[0].end, sides[1].end];
     let (protocol, decoded) = decoded(sides, channel.ends[1].1, has_replies, decoder);
@@ -400,13 +399,11 @@ pub(super) fn exchanges<'a>(
         }
     }
 
-    let mut decoder = request_support().map(|support| support.decoder());
+    let mut decoder = ScriptNames::default();
     let of_streams = connections.iter().enumerate().flat_map(|(number, (channel, sides))| {
         of_connection(number, sides, *channel, replies_of_ports[&channel.ends[1].1], &mut decoder)
     });
     let mut all: Vec<_> = of_streams.chain(datagrams.into_values().flatten()).collect();
-    if let Some(decoder) = decoder {
-        all.iter_mut().for_each(|exchange| decoder.complete(&mut exchange.request.text));
-    }
+    all.iter_mut().for_each(|exchange| decoder.complete(&mut exchange.request.text));
     all
 }

@@ -1,65 +1,60 @@
-//! The messages of connections, as timelines show them. The decoders of protocols are in `seedfast-requests`.
-
-pub mod text;
-pub mod timeline;
+//! The messages of connections, as timelines show them.
 
 use std::ops::Range;
 
-pub use text::{CUT_MARK, printable};
-
 /// The bytes with which a client begins a connection of HTTP/2.
-pub const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(crate) const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// A request or a reply.
-pub struct WireMessage {
+pub(crate) struct WireMessage {
     /// Its bytes in the stream of its sender.
-    pub range: Range<usize>,
+    pub(crate) range: Range<usize>,
     /// What timelines show of it.
-    pub text: String,
+    pub(crate) text: String,
 }
 
 /// A request with its reply, or a message that the server sent by itself.
 #[derive(Default)]
-pub struct TrafficExchange<Meaning = DataAccess> {
+pub(crate) struct TrafficExchange<Meaning = DataAccess> {
     /// The client's message, unless the server sent by itself.
-    pub request: Option<WireMessage>,
+    pub(crate) request: Option<WireMessage>,
     /// What is known of the request besides its text.
-    pub typed: Meaning,
+    pub(crate) typed: Meaning,
     /// The server's message, if there is one.
-    pub reply: Option<WireMessage>,
+    pub(crate) reply: Option<WireMessage>,
     /// The properties by which a report selects exchanges.
-    pub traits: ExchangeTraits,
+    pub(crate) traits: ExchangeTraits,
 }
 
 /// The properties of an exchange that do not depend on its protocol.
 #[derive(Clone, Copy, Default)]
-pub struct ExchangeTraits {
+pub(crate) struct ExchangeTraits {
     /// Whether no reply is due, or it is unknown which message would be the reply.
-    pub is_one_way: bool,
+    pub(crate) is_one_way: bool,
     /// Whether the reply reports an error.
-    pub is_error: bool,
+    pub(crate) is_error: bool,
     /// The status of a response of HTTP.
-    pub status: Option<u16>,
+    pub(crate) status: Option<u16>,
     /// Whether it is a login or the like, which matters only if it fails.
-    pub is_routine: bool,
+    pub(crate) is_routine: bool,
     /// Whether a transaction is open after the reply.
-    pub is_in_transaction: bool,
+    pub(crate) is_in_transaction: bool,
     /// Whether the connection continues in another protocol.
-    pub is_upgrade: bool,
+    pub(crate) is_upgrade: bool,
     /// Whether other exchanges share the connection at the same time. Their bytes may then lie within its ranges.
-    pub is_multiplexed: bool,
+    pub(crate) is_multiplexed: bool,
     /// The offset in the client's stream at which it has cancelled the request.
-    pub cancelled_at: Option<usize>,
+    pub(crate) cancelled_at: Option<usize>,
 }
 
 impl<Meaning: Default> TrafficExchange<Meaning> {
     /// Creates an exchange of a request that has no reply yet.
-    pub fn of_request(range: Range<usize>, text: String) -> Self {
+    pub(crate) fn of_request(range: Range<usize>, text: String) -> Self {
         TrafficExchange { request: Some(WireMessage { range, text }), ..Self::default() }
     }
 
     /// Creates an exchange of a message that the server sent by itself.
-    pub fn of_server(range: Range<usize>, text: String) -> Self {
+    pub(crate) fn of_server(range: Range<usize>, text: String) -> Self {
         let traits = ExchangeTraits { is_one_way: true, ..ExchangeTraits::default() };
         TrafficExchange { reply: Some(WireMessage { range, text }), traits, ..Self::default() }
     }
@@ -67,7 +62,7 @@ impl<Meaning: Default> TrafficExchange<Meaning> {
 
 /// The family of protocols to which an exchange belongs.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub enum WireProtocol {
+pub(crate) enum WireProtocol {
     /// Neither of the others.
     #[default]
     Unknown,
@@ -79,7 +74,7 @@ pub enum WireProtocol {
 
 /// What a request does to the server's data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DataAccess {
+pub(crate) enum DataAccess {
     /// It is a login or the like.
     Routine,
     /// It only reads.
@@ -91,22 +86,8 @@ pub enum DataAccess {
     Cumulative,
 }
 
-/// Decodes the connections of one run.
-pub trait TrafficDecoder {
-    /// Returns the exchanges in the order of their requests, unless the protocol is unknown or encrypted.
-    fn decode(
-        &mut self,
-        client: &[u8],
-        server: &[u8],
-        port: u16,
-    ) -> Option<(WireProtocol, Vec<TrafficExchange>)>;
-
-    /// Adds to the text of a request what only another connection has shown, such as the name of a script.
-    fn complete(&self, request: &mut String);
-}
-
 /// Names a protocol that no decoder has read and whose bytes would mean nothing to a reader, by the client's first ones.
-pub fn unreadable(client: &[u8]) -> Option<&'static str> {
+pub(crate) fn unreadable(client: &[u8]) -> Option<&'static str> {
     // A client of PostgreSQL first sends one or two requests of 8 bytes, and one of MySQL a packet of 36.
     let has_hello_at = |at| matches!(client.get(at..), Some([22, 3, 0..=3, _, _, 1, 0, ..]));
     // The beginning of a long run is discarded, so a stream may begin with application data.

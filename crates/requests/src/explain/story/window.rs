@@ -4,9 +4,8 @@ use super::FailureStory;
 use super::relevance::{LEAST, NAMED};
 use super::rows::StoryRows;
 use super::steps::StoryStep;
-use crate::explain::WindowLine;
-use crate::explain::faults::FailureClue;
-use crate::traffic::timeline::{StoryRow, aligned};
+use crate::wire::timeline::{StoryRow, aligned};
+use seedfast_campaign::programs::{FailureClue, ProgramStory, WindowLine};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{BTreeSet, Nanos};
 use std::ops::RangeInclusive;
@@ -28,9 +27,10 @@ impl FailureStory<'_> {
         });
         step.moment.at..=end.unwrap_or(step.moment.at)
     }
+}
 
-    /// Returns what the programs did in the story, as clues to the faults that matter.
-    pub(crate) fn clues(&self) -> Vec<FailureClue> {
+impl ProgramStory for FailureStory<'_> {
+    fn clues(&self) -> Vec<FailureClue> {
         let clue = |index: usize| {
             let step = &self.run.steps[index];
             // A request also waits for the nodes that its server queries.
@@ -47,10 +47,7 @@ impl FailureStory<'_> {
         self.main_steps().into_iter().filter_map(clue).collect()
     }
 
-    /// Returns the rows of all faults of a window, of at most `most` other steps that were under way in it, and of
-    /// `around` earlier steps of the story. The consequences get twice as many.
-    /// `is_wanted` selects among the events of the trace in the window.
-    pub(crate) fn window(
+    fn window(
         &self,
         (first, last): (Nanos, Nanos),
         most: usize,

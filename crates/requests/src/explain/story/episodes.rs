@@ -3,7 +3,7 @@
 
 use super::steps::{PROMPT, RunSteps, StoryStep};
 use super::words::{has_digit, words};
-use crate::traffic::WireProtocol;
+use crate::wire::WireProtocol;
 use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::ActionKind;
 

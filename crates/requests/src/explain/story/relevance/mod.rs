@@ -13,7 +13,7 @@ use super::oddities::oddities;
 use super::steps::{RunSteps, StoryStep};
 use super::values::{SoughtValue, ValueIndex};
 use super::words::{has_digit, value_words, words};
-use crate::traffic::timeline::{StoryMoment, is_small_number};
+use crate::wire::timeline::{StoryMoment, is_small_number};
 use seedfast_sim::explanation::ActionKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{BTreeMap, BTreeSet, FailureClass, FailureRecord, NamedOperation};

@@ -3,12 +3,10 @@
 use super::episodes::is_invocation;
 use super::exchanges::{MessageFate, StoryExchange};
 use super::steps::{PROMPT, RunSteps, StoryStep, contents, is_same_call};
-use crate::base::text::count;
 use crate::explain::call_chain;
-use crate::traffic::WireProtocol;
-use crate::traffic::timeline::{
-    StoryMoment, StoryRow, TEXT_WIDTH, aligned, excerpt, letter, reply_text, time,
-};
+use crate::wire::WireProtocol;
+use crate::wire::timeline::{StoryMoment, StoryRow, TEXT_WIDTH, aligned, excerpt, letter, reply_text, time};
+use seedfast_campaign::text::count;
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction, TrafficKind};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{BTreeMap, BTreeSet};

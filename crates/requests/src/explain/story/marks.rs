@@ -2,7 +2,7 @@
 
 use super::steps::{PROMPT, RunSteps, file_name, is_scratch_path, names_in};
 use super::words::shape;
-use crate::traffic::WireProtocol;
+use crate::wire::WireProtocol;
 use seedfast_sim::explanation::{ActionKind, ActionVerb, ProgramAction};
 use seedfast_sim::{BTreeMap, BTreeSet};
 

@@ -1,25 +1,25 @@
 //! Turns bytes into one line of text. Whatever is left out is marked.
 
-use crate::base::text::count;
+use seedfast_campaign::text::count;
 
 /// Maximum number of bytes of a value, a statement or a body that become text.
-pub const LONGEST_TEXT: usize = 16 << 10;
+pub(crate) const LONGEST_TEXT: usize = 16 << 10;
 /// The least number of printable bytes in a row that count as text within binary data.
 const SHORTEST_TEXT: usize = 3;
 /// Maximum number of bytes of binary data that are shown one by one.
-pub const SHORT_BINARY: usize = 24;
+pub(crate) const SHORT_BINARY: usize = 24;
 /// What follows a text that was cut.
-pub const CUT_MARK: &str = " .. (cut)";
+pub(crate) const CUT_MARK: &str = " .. (cut)";
 
 /// Returns the bytes as a string, unless they are binary data.
-pub fn as_text(bytes: &[u8]) -> Option<&str> {
+pub(crate) fn as_text(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(bytes)
         .ok()
         .filter(|text| !text.contains(|c: char| c.is_control() && !"\r\n\t".contains(c)))
 }
 
 /// Returns the first bytes of a text, without a part of a character at their end.
-pub fn beginning(bytes: &[u8]) -> &[u8] {
+pub(crate) fn beginning(bytes: &[u8]) -> &[u8] {
     let bytes = &bytes[..bytes.len().min(LONGEST_TEXT)];
     match str::from_utf8(bytes) {
         Err(error) if error.error_len().is_none() => &bytes[..error.valid_up_to()],
@@ -28,7 +28,7 @@ pub fn beginning(bytes: &[u8]) -> &[u8] {
 }
 
 /// Cuts a text that is too long.
-pub fn bounded(mut text: String) -> String {
+pub(crate) fn bounded(mut text: String) -> String {
     if text.len() > LONGEST_TEXT {
         text.truncate(text.floor_char_boundary(LONGEST_TEXT));
         text += CUT_MARK;
@@ -37,7 +37,7 @@ pub fn bounded(mut text: String) -> String {
 }
 
 /// Returns lines of text as one, with plain white space, and of binary data what can be read.
-pub fn printable(bytes: &[u8]) -> String {
+pub(crate) fn printable(bytes: &[u8]) -> String {
     if let [20..=23, 3, 1..=3, high, low, rest @ ..] = bytes
         && (bytes.len() > SHORT_BINARY || rest.len() == usize::from(u16::from_be_bytes([*high, *low])))
     {
@@ -52,7 +52,7 @@ pub fn printable(bytes: &[u8]) -> String {
 }
 
 /// Returns a value as one line. Unlike [`printable`], it keeps all white space.
-pub fn escaped(all: &[u8]) -> String {
+pub(crate) fn escaped(all: &[u8]) -> String {
     let (bytes, mark) = if all.len() > LONGEST_TEXT { (beginning(all), CUT_MARK) } else { (all, "") };
     if let Some(text) = as_text(bytes) {
         return text.replace('\r', "\\r").replace('\n', "\\n").replace('\t', "\\t") + mark;
@@ -76,11 +76,11 @@ pub fn escaped(all: &[u8]) -> String {
 }
 
 /// Stands for data that cannot be read: `(47 bytes of br)`.
-pub fn described(bytes: &[u8], format: &str) -> String {
+pub(crate) fn described(bytes: &[u8], format: &str) -> String {
     format!("({} of {format})", count(bytes.len() as u64, "byte"))
 }
 
 /// Returns the shortest digits that identify a float.
-pub fn float(number: impl std::fmt::Debug) -> String {
+pub(crate) fn float(number: impl std::fmt::Debug) -> String {
     format!("{number:?}").trim_end_matches(".0").replace("inf", "Infinity")
 }

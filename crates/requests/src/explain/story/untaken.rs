@@ -5,7 +5,7 @@
 
 use super::steps::StoryStep;
 use super::words::{has_digit, words};
-use crate::traffic::timeline::is_small_number;
+use crate::wire::timeline::is_small_number;
 use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// Maximum number of forms of requests that are examined; those that were passed on last count.

@@ -1,8 +1,11 @@
 //! Formats threads, tasks and their backtraces, with the user's frames first.
 
 use super::{at_most, call_chain, seconds};
+use seedfast_campaign::text::count;
 use seedfast_sim::MAIN_THREAD;
-use seedfast_sim::explanation::{Explanation, SourceFrame, ThreadSnapshot, TrafficKind, WaitKind};
+use seedfast_sim::explanation::{
+    Explanation, ProgramSnapshot, SourceFrame, ThreadSnapshot, TrafficKind, WaitKind,
+};
 use seedfast_sim::sorting::SharedSort;
 
 /// Maximum number of frames in the summary of a backtrace.
@@ -67,7 +70,7 @@ fn summary(frames: &[SourceFrame]) -> String {
 }
 
 /// Formats a thread without its backtrace.
-pub(super) fn heading(thread: &ThreadSnapshot) -> String {
+fn heading(thread: &ThreadSnapshot) -> String {
     // The dump of a runtime has no times.
     let since = if thread.since == 0 { String::new() } else { format!(" since {}", seconds(thread.since)) };
     format!("{} {}{since}", thread.name, thread.state)
@@ -153,4 +156,21 @@ pub(super) fn waiting(explanation: &Explanation, most: usize) -> Vec<String> {
     }
     lines.shared_sort();
     at_most(lines.into_iter().map(|(_, line)| line).collect(), most)
+}
+
+/// Formats the threads, the descriptors and the files of a program.
+pub(super) fn program_lines(program: &ProgramSnapshot) -> Vec<String> {
+    let mut lines = Vec::new();
+    for thread in &program.threads {
+        lines.push(heading(thread));
+        lines.extend(backtrace(&thread.frames, usize::MAX).iter().map(|frame| format!("  {frame}")));
+    }
+    if lines.is_empty() {
+        lines.push("no program runs".to_owned());
+    }
+    lines.extend(program.descriptors.iter().map(|(number, object)| format!("descriptor {number}: {object}")));
+    lines.extend(
+        program.files.iter().map(|(path, length)| format!("file {path}: {}", count(*length, "byte"))),
+    );
+    lines
 }
