@@ -15,10 +15,7 @@ fn main() -> ExitCode {
         mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MILLIS);
     }
     #[cfg(all(feature = "executables", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
-    seedfast_campaign::scenario_files::install(
-        seedfast_linux::cluster_file::parse,
-        seedfast_linux::cluster_file::unshared_files,
-    );
+    seedfast_campaign::scenario_files::install(seedfast_linux::cluster_file::load);
     // These are the features of the alias in .cargo/config.toml.
     if cfg!(all(feature = "contracts", not(feature = "executables"))) {
         seedfast_campaign::identity::set_cargo_alias("cargo sim");

@@ -49,7 +49,7 @@ pub use shrink::{judge_bundle, replay_bundle};
 pub use store::bundle;
 pub use testing::{Check, check};
 
-pub use base::encoding::{InvalidText, decode, decode_allowing_latin_1, decode_leniently};
+pub use base::encoding::{InvalidText, decode, decode_allowing_latin_1, decode_leniently, is_utf16};
 pub use base::exact_time::{TimeUnit, exact_down_to};
 pub use base::memory::machine_memory;
 pub use base::old_program::with_old_program;
@@ -88,7 +88,7 @@ pub use store::legacy_plan::LegacyPlan;
 pub use store::written_times::without_units;
 pub use testing::directed::{judge_directed, name_with_settings};
 pub use {
-    base::{duration, files, layout, names, panics, seeds, stamp, text},
+    base::{duration, files, layout, names, panics, parameters, secrets, seeds, stamp, text},
     commands::replay,
     engine::{campaign, tally},
     explain::{debugger::CoreFiles, programs},

@@ -55,7 +55,7 @@ pub fn decode_leniently(bytes: &[u8]) -> String {
 }
 
 /// Returns whether a file begins with a byte order mark of UTF-16.
-pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
+pub fn is_utf16(bytes: &[u8]) -> bool {
     matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
 }
 

@@ -75,7 +75,7 @@ pub(crate) fn write_derived(path: &Path, mut bytes: &[u8], original: &Path) -> R
 }
 
 /// Whether every user may read a file, or enter a directory.
-pub(crate) fn is_open_to_others(found: &fs::Metadata) -> bool {
+pub fn is_open_to_others(found: &fs::Metadata) -> bool {
     let needed = if found.is_dir() { 0o001 } else { 0o004 };
     system::mode_of(found) & needed != 0
 }

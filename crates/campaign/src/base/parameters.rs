@@ -61,7 +61,7 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
 }
 
 /// Splits the name of a scenario into the path of its file and the values.
-pub(crate) fn split(name: &str) -> (&str, BTreeMap<&str, &str>) {
+pub fn split(name: &str) -> (&str, BTreeMap<&str, &str>) {
     let (name, label) = old_program::split(name);
     let mut parts = name.split(FLAG);
     let path = parts.next().unwrap_or(name);
@@ -87,13 +87,14 @@ pub(crate) fn redacted(name: &str) -> String {
 }
 
 /// Returns a name without the values that are secrets.
-pub(crate) fn without_secrets(name: &str) -> String {
+pub fn without_secrets(name: &str) -> String {
     let (path, mut values) = split(name);
     values.extend(secrets_of(name).map(|(name, _)| (name, REDACTED)));
     join(path, &values)
 }
 
-pub(crate) fn secrets_of(name: &str) -> impl Iterator<Item = (&str, &str)> {
+/// Returns the parameters in the name of a scenario whose values are secret.
+pub fn secrets_of(name: &str) -> impl Iterator<Item = (&str, &str)> {
     let values = split(old_program::split(name).0).1;
     values.into_iter().filter(|(name, value)| !secrets::of_parameter(name, value).is_empty())
 }

@@ -4,7 +4,7 @@
 use super::seconds;
 use crate::base::secrets;
 use crate::run::events;
-use crate::store::privacy::SECRET_DIGITS;
+use crate::store::inputs::SECRET_DIGITS;
 use seedfast_sim::Scenario;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::EventKind;

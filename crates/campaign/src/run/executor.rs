@@ -54,7 +54,7 @@ thread_local! {
 }
 
 /// Calls `run`, and also returns what that read of the machine, if it ran programs.
-pub(crate) fn with_reads<T>(run: impl FnOnce() -> T) -> (T, Option<MachineReads>) {
+pub fn with_reads<T>(run: impl FnOnce() -> T) -> (T, Option<MachineReads>) {
     WANTS_READS.set(true);
     let result = with_reads_of_failure(run);
     WANTS_READS.set(false);

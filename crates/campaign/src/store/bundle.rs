@@ -240,7 +240,7 @@ impl Bundle {
                 *inputs = ScenarioInputs { code, ..source.inputs(Some(&reads.sources)) };
                 source.keep_local_copies(inputs, Some(&reads.sources));
             }
-            inputs.machine = Some(MachineRecord::of(executor, reads, source.map(|source| &source.private)));
+            inputs.machine = Some(MachineRecord::of(executor, reads, source));
         }
         self
     }

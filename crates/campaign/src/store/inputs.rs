@@ -10,6 +10,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
+/// The digits that are kept of the hash of a private file: enough to notice a change, and too few to confirm a guess.
+pub const SECRET_DIGITS: usize = 3;
+
 /// XXH3-128 of files in hexadecimal, as `xxh128sum` prints it, by their paths.
 pub(crate) type FileHashes = BTreeMap<String, String>;
 
@@ -25,27 +28,34 @@ pub struct ScenarioInputs {
     pub(crate) unshrunk_hash: Option<String>,
     /// The directory of the file that describes the scenario.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) directory: Option<String>,
+    #[doc(hidden)]
+    pub directory: Option<String>,
     /// That file, and those that it names.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) sources: FileHashes,
+    #[doc(hidden)]
+    pub sources: FileHashes,
     /// The executables and libraries, by their paths on a node.
     pub(crate) code: FileHashes,
     /// The digests of the container images, by the names or paths in the description.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) images: BTreeMap<String, String>,
+    #[doc(hidden)]
+    pub images: BTreeMap<String, String>,
     /// What the parser found beside the sources, such as the matches of a pattern.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) answers: BTreeMap<String, Vec<String>>,
+    #[doc(hidden)]
+    pub answers: BTreeMap<String, Vec<String>>,
     /// The lengths of the sources that nodes have and the run did not read, so that a replay can do without them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) unread: BTreeMap<String, u64>,
+    #[doc(hidden)]
+    pub unread: BTreeMap<String, u64>,
     /// Those of the unread sources that nodes may execute.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) unread_executables: BTreeSet<String>,
+    #[doc(hidden)]
+    pub unread_executables: BTreeSet<String>,
     /// The contents of the sources, as far as they are short texts that may be shared.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) texts: BTreeMap<String, String>,
+    #[doc(hidden)]
+    pub texts: BTreeMap<String, String>,
     /// The processor, and all that the run read of the machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) machine: Option<MachineRecord>,
@@ -73,7 +83,8 @@ impl ScenarioInputs {
     }
 
     /// Returns the text of a source. It may be stored under another spelling of its path, as the cluster file is.
-    pub(crate) fn text_of(&self, path: &str) -> Option<&String> {
+    #[doc(hidden)]
+    pub fn text_of(&self, path: &str) -> Option<&String> {
         self.texts.get(path).or_else(|| {
             let (wanted, length) = (self.sources.get(path)?, *self.unread.get(path)?);
             self.texts.values().find(|text| text.len() as u64 == length && hash(text.as_bytes()) == *wanted)
@@ -115,11 +126,12 @@ pub(crate) fn differences(there: &FileHashes, here: &FileHashes) -> Vec<String> 
 }
 
 /// Compares two hashes, of which one may be shortened because its file is private on that side.
-pub(crate) fn is_same_hash(one: &str, other: &str) -> bool {
+pub fn is_same_hash(one: &str, other: &str) -> bool {
     (one == "absent") == (other == "absent") && (one.starts_with(other) || other.starts_with(one))
 }
 
-pub(crate) fn hash(bytes: &[u8]) -> String {
+/// Returns the hash of contents as [`ScenarioInputs`] has it.
+pub fn hash(bytes: &[u8]) -> String {
     crate::store::bundle::hash(twox_hash::XxHash3_128::oneshot(bytes))
 }
 

@@ -2,8 +2,8 @@
 
 use crate::base::text::count;
 use crate::run::executor::MachineReads;
-use crate::store::inputs::{hash, hash_of_file, is_same_hash};
-use crate::store::privacy::{PrivateFiles, SECRET_DIGITS};
+use crate::store::inputs::{SECRET_DIGITS, hash, hash_of_file, is_same_hash};
+use crate::store::scenario_files::LoadedFiles;
 use seedfast_sim::PlanExecutor;
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use serde::{Deserialize, Serialize};
@@ -43,7 +43,7 @@ impl MachineRecord {
     pub(super) fn of(
         executor: &dyn PlanExecutor,
         reads: &MachineReads,
-        private: Option<&PrivateFiles>,
+        files: Option<&dyn LoadedFiles>,
     ) -> Self {
         let table = |paths: &BTreeSet<String>, describer: PathDescriber| {
             paths.iter().map(|path| (path.clone(), describe(executor, path, describer))).collect_map()
@@ -55,7 +55,7 @@ impl MachineRecord {
             entries: table(&reads.entries, entry),
         };
         let is_private = |on_node: &str| {
-            private.is_some_and(|private| private.contains_place(executor.machine_path_of(on_node).as_ref()))
+            files.is_some_and(|files| files.is_private_place(executor.machine_path_of(on_node).as_ref()))
         };
         for (_, hash) in record.contents.iter_mut().filter(|(path, hash)| *hash != ABSENT && is_private(path))
         {

@@ -8,7 +8,7 @@ use crate::base::{files, secrets};
 use crate::run::failure_kind;
 use crate::run::known::short_id;
 use crate::store::bundle::Bundle;
-use crate::store::privacy::SECRET_DIGITS;
+use crate::store::inputs::SECRET_DIGITS;
 use crate::store::rate::FailureRate;
 use std::path::Path;
 

@@ -1,37 +1,53 @@
 //! Scenarios that a file describes. The path of the file, as the user typed it, is the name of the scenario, so every
 //! command that takes or prints a name works for them.
 //!
-//! This crate does not know their format. The program [installs](install) a parser, and the reader of
-//! git's rules, which a protocol then need not compile.
+//! This crate does not know their format. The program [installs](install) a loader, which also decides which files are
+//! private, so a protocol compiles neither.
 
 use crate::base::parameters;
 pub use crate::base::parameters::scenario_words;
-use crate::base::secrets;
 use crate::base::user_error::UserError;
-use crate::run::executor::with_reads;
-use crate::store::inputs::ScenarioInputs;
-pub use crate::store::scenario_source::ScenarioSource;
+pub use crate::store::inputs::{SECRET_DIGITS, ScenarioInputs, hash, is_same_hash};
 use seedfast_sim::Scenario;
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-/// Builds a scenario from its files.
-pub type ScenarioParser = fn(&mut ScenarioSource) -> Result<&'static dyn Scenario, UserError>;
+/// The files from which a scenario was built. `reads` has the copies on nodes that a run has read, if those are known.
+pub trait LoadedFiles: Sync {
+    /// Returns what a bundle records. Without `reads`, all copies count as unread, so that a replay lacks only those
+    /// that it reads.
+    fn inputs(&self, reads: Option<&BTreeSet<String>>) -> ScenarioInputs;
 
-/// Returns those of a project's files that git ignores or does not track. All paths are absolute, and have no links to
-/// directories.
-pub type UnsharedFilter = fn(project: &Path, files: &[&Path]) -> BTreeSet<PathBuf>;
+    /// Keeps on this machine the files that a new bundle with these inputs lacks because of their secrets.
+    fn keep_local_copies(&self, inputs: &ScenarioInputs, reads: Option<&BTreeSet<String>>);
 
-static INSTALLED: OnceLock<(ScenarioParser, UnsharedFilter)> = OnceLock::new();
-static LOADED: Mutex<Vec<(&'static dyn Scenario, &'static ScenarioSource)>> = Mutex::new(Vec::new());
+    /// Returns the files that were edited on the disk, although the scenario was built from a bundle's copies of them.
+    fn edited_files(&self) -> Vec<String>;
 
-/// Lets the commands of this process take the path of a `.toml` file as a scenario.
-pub fn install(parser: ScenarioParser, unshared: UnsharedFilter) {
-    INSTALLED.get_or_init(|| (parser, unshared));
+    /// Returns the files in whose place nodes have other bytes, because this machine lacks them.
+    fn stand_ins(&self) -> Vec<String>;
+
+    /// Whether a path of the machine leads to a file of which a bundle may have only a short hash.
+    fn is_private_place(&self, path: &Path) -> bool;
 }
 
-pub(super) fn file_name(name: &str) -> &str {
+/// A scenario with its files.
+pub type LoadedScenario = (&'static dyn Scenario, &'static dyn LoadedFiles);
+
+/// Builds the scenario of a name. The texts that a bundle has `saved` take the place of the files.
+pub type ScenarioLoader = fn(name: &str, saved: Option<&ScenarioInputs>) -> Result<LoadedScenario, UserError>;
+
+static INSTALLED: OnceLock<ScenarioLoader> = OnceLock::new();
+static LOADED: Mutex<Vec<LoadedScenario>> = Mutex::new(Vec::new());
+
+/// Lets the commands of this process take the path of a `.toml` file as a scenario.
+pub fn install(loader: ScenarioLoader) {
+    INSTALLED.get_or_init(|| loader);
+}
+
+/// Returns the name of a scenario's file, without its directory and its parameters.
+pub fn file_name(name: &str) -> &str {
     parameters::split(name).0.rsplit('/').next().unwrap_or(name)
 }
 
@@ -43,36 +59,20 @@ pub(crate) fn stem(name: &str) -> Option<&str> {
 
 /// Loads a scenario. The texts that a bundle has `saved` take the place of the files.
 pub(crate) fn load(name: &str, saved: Option<&ScenarioInputs>) -> Result<&'static dyn Scenario, UserError> {
-    let (parse, unshared) = INSTALLED.get().ok_or_else(|| {
+    let load = INSTALLED.get().ok_or_else(|| {
         UserError::new(format!(
             "this program cannot run {name}: a cluster file needs `seedfast` with its default features, on Linux \
              x86-64 with glibc; on such a system, `cargo run --release --` starts it from a checkout"
         ))
     })?;
     parameters::refuse_redacted(name)?;
-    let mut source = ScenarioSource::new(name, saved, *unshared);
-    secrets::add_own_words();
-    secrets::add_name(source.name());
-    for argument in std::env::args_os() {
-        let argument = argument.to_string_lossy();
-        if !parameters::secrets_of(name).any(|(name, value)| argument.ends_with(&format!("{name}={value}"))) {
-            secrets::add_name(&argument);
-        }
-    }
-    // The parser may run a boot to measure it, and every later run depends on that.
-    let (parsed, reads) = with_reads(|| parse(&mut source));
-    // An error has to be masked too.
-    source.find_private_files();
-    let scenario = parsed?;
-    scenario.node_names().iter().for_each(|node| secrets::add_name(node));
-    source.needed.extend(reads.unwrap_or_default().sources);
-    let source = &*Box::leak(Box::new(source));
+    let (scenario, source) = load(name, saved)?;
     LOADED.lock().unwrap_or_else(PoisonError::into_inner).push((scenario, source));
     Ok(scenario)
 }
 
 /// Returns what was read for a scenario, if it was loaded from a file.
-pub(crate) fn read_for(scenario: &dyn Scenario) -> Option<&'static ScenarioSource> {
+pub(crate) fn read_for(scenario: &dyn Scenario) -> Option<&'static dyn LoadedFiles> {
     let loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
     loaded.iter().find(|(one, _)| std::ptr::addr_eq(*one, scenario)).map(|(_, source)| *source)
 }

@@ -40,7 +40,7 @@ pub const SECRET_PLACEHOLDER: &str = "placeholder-that-seedfast-init-wrote";
 
 /// How certain it is that a value is a secret.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Secrecy {
+pub enum Secrecy {
     /// It is masked, unless the description of the scenario has it.
     Suspected,
     /// It is masked, and a file that repeats it is not stored.
@@ -73,7 +73,7 @@ fn known() -> MutexGuard<'static, KnownSecrets> {
 }
 
 /// Adds the secrets in the value of a variable or, without a name, the contents of a secret.
-pub(crate) fn add(name: Option<&str>, value: &str) {
+pub fn add(name: Option<&str>, value: &str) {
     for line in value.lines().map(str::trim) {
         match name {
             None => add_value(line, Secrecy::Credential),
@@ -116,7 +116,7 @@ pub fn conceal_variable(program: &str, name: &str, value: &str) {
 }
 
 /// Adds an entry of a list that may be one of passwords, unless it is a short number, an address or a path.
-pub(crate) fn add_entry(entry: &str, secrecy: Secrecy) {
+pub fn add_entry(entry: &str, secrecy: Secrecy) {
     if !names::is_short_number(entry) && entry.parse::<IpAddr>().is_err() && !names::is_file_path(entry) {
         add_value(entry, secrecy);
     }
@@ -138,7 +138,7 @@ fn options_of(line: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Adds the passwords in a line of settings, such as `user=a password=b`, a command, JSON or a URL.
-pub(crate) fn add_settings(line: &str, secrecy: Secrecy) {
+pub fn add_settings(line: &str, secrecy: Secrecy) {
     let settings = line.split([',', ';', '&', '?', '{']).chain(line.split(' '));
     // The name in `//registry/:_authToken=x` follows a colon.
     let settings = settings.flat_map(|setting| [setting.split_once('='), setting.split_once(':')]).flatten();
@@ -181,7 +181,7 @@ fn is_trivial(value: &str) -> bool {
 }
 
 /// Returns the secrets in the value of a parameter, which may be a list, a URL, a header or a connection string.
-pub(crate) fn of_parameter<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
+pub fn of_parameter<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
     let has = |part: &str| name.to_ascii_lowercase().contains(part);
     let is_certain = ["pass", "pw", "secret", "credential", "api", "access", "private"].into_iter().any(has);
     // `auth=trust`, `lock_key=orders` and `max_keys=1000` are ordinary settings.
@@ -199,7 +199,7 @@ pub(crate) fn of_parameter<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
 }
 
 /// Adds one secret.
-pub(crate) fn add_value(value: &str, secrecy: Secrecy) {
+pub fn add_value(value: &str, secrecy: Secrecy) {
     if is_trivial(value) {
         return;
     }
@@ -216,12 +216,12 @@ pub(crate) fn add_value(value: &str, secrecy: Secrecy) {
 }
 
 /// Adds a name, a path or a word of a command, which masking leaves intact.
-pub(crate) fn add_name(name: &str) {
+pub fn add_name(name: &str) {
     known().names.extend([name, name.trim_start_matches("./")].map(str::to_owned));
 }
 
 /// Keeps a password such as `test` from damaging the commands in a report.
-pub(crate) fn add_own_words() {
+pub fn add_own_words() {
     OWN_WORDS.split(' ').for_each(add_name);
 }
 
@@ -240,7 +240,7 @@ pub(crate) fn mask_within_names(kind: &str) -> String {
 }
 
 /// Stops masking the suspected values in a text that is stored anyway.
-pub(crate) fn disclose(text: &str) {
+pub fn disclose(text: &str) {
     known().values.retain(|value, secrecy| *secrecy == Secrecy::Credential || !text.contains(value));
 }
 
@@ -255,7 +255,7 @@ pub(crate) fn is_active() -> bool {
 }
 
 /// Whether a text repeats a credential. One that is also a name does not count, because every bundle has the names.
-pub(crate) fn has_credential(text: &str) -> bool {
+pub fn has_credential(text: &str) -> bool {
     let known = known();
     known.encoded.iter().any(|form| text.contains(form))
         || known.values.iter().any(|(value, secrecy)| {

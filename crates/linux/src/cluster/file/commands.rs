@@ -2,9 +2,9 @@
 
 use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
+use crate::cluster::file::source::ScenarioSource;
 use crate::cluster::shell_words;
 use seedfast_campaign::decode;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use std::path::Path;
 
 /// The directory of a node in which the programs appear that a relative path names. Their place on the machine would

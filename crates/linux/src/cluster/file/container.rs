@@ -5,10 +5,10 @@ use super::keys::keys_of;
 use super::values::{Mistake, ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::ProgramSpec;
+use crate::cluster::file::source::ScenarioSource;
 use crate::cluster::spec::container::is_mountable_device;
 use crate::cluster::spec::volumes::VolumeName;
 use crate::platform::ProgramMain;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::image::ImageReference;
 use seedfast_sim::BTreeSet;
 

@@ -3,9 +3,9 @@
 use super::programs::{plain, read, unreadable};
 use super::projects::is_installed;
 use super::values::{ParseResult, TomlEntry, in_order};
+use crate::cluster::file::source::ScenarioSource;
 use crate::platform::FileOrigin;
 use seedfast_campaign::decode;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::join_path;
 use seedfast_sim::sorting::SharedSort;
 use std::fs::File;

@@ -4,10 +4,10 @@ use super::commands::ParsedCommand;
 use super::container::is_on_node;
 use super::keys::keys_of;
 use super::values::{ParseResult, TomlEntry, in_order, suggestion};
+use crate::cluster::file::source::ScenarioSource;
 use crate::cluster::spec::lifecycle::signal_number;
 use crate::{Cluster, HealthCheck, StartCondition};
 use seedfast_campaign::names::kept;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_sim::strike::OperatorAction;
 
 const CONDITIONS: [(&str, StartCondition); 4] = [

@@ -51,15 +51,17 @@ mod host_names;
 mod judges;
 mod keys;
 mod lifecycle;
+mod load;
 mod parameters;
+mod privacy;
 mod programs;
 mod projects;
 mod regions;
 mod rules;
 pub(crate) mod script;
 mod secrets;
+mod source;
 mod suites;
-mod unshared;
 mod values;
 mod workloads;
 
@@ -68,17 +70,18 @@ use crate::FileSystem;
 use crate::cluster::run::failed_boot::BootRecord;
 use crate::kernel::ProgramRole;
 use keys::keys_of;
+pub use load::load;
 use seedfast_campaign::names::kept;
-use seedfast_campaign::scenario_files::{ScenarioSource, scenario_words};
+use seedfast_campaign::scenario_files::scenario_words;
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{decode_leniently, mask, pause_status};
 use seedfast_harness::sampler::generic::FaultFamily;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{KnownFailures, Scenario};
+use source::ScenarioSource;
 use std::io::Write;
 use std::time::Duration;
 use toml::de::DeTable;
-pub use unshared::unshared_files;
 use values::{Mistake, ParseResult, TomlEntry};
 
 /// The names of the families of faults.
@@ -104,7 +107,7 @@ const FILE_SYSTEMS: [(&str, FileSystem); 4] = [
 ];
 
 /// Builds the cluster of a file, and checks that it can start.
-pub fn parse(source: &mut ScenarioSource) -> Result<&'static dyn Scenario, UserError> {
+fn parse(source: &mut ScenarioSource) -> Result<&'static dyn Scenario, UserError> {
     let name = source.name();
     let text = source.description().map_err(|why| UserError::new(format!("cannot read {name}: {why}")))?;
     let mut origins = compose::ComposeOrigins::default();

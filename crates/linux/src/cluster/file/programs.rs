@@ -6,10 +6,10 @@ use super::keys::keys_of;
 use super::values::{Mistake, ParseResult, TomlEntry};
 use super::{container, host_names, projects};
 use crate::Cluster;
+use crate::cluster::file::source::ScenarioSource;
 use crate::kernel::ProgramRole;
 use seedfast_campaign::decode;
 use seedfast_campaign::names::kept;
-use seedfast_campaign::scenario_files::ScenarioSource;
 
 fn keys(role: ProgramRole) -> Vec<&'static str> {
     keys_of(match role {

@@ -3,8 +3,8 @@
 use super::files::{REPOSITORIES, VOLATILE};
 use super::projects::is_installed;
 use crate::Cluster;
+use crate::cluster::file::source::ScenarioSource;
 use seedfast_campaign::decode_leniently;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::join_path;
 use seedfast_sim::BTreeSet;
 use std::collections::VecDeque;

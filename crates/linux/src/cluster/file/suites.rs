@@ -5,11 +5,11 @@ use super::keys::keys_of;
 use super::programs;
 use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
+use crate::cluster::file::source::ScenarioSource;
 use crate::cluster::shell_words::split;
 use crate::cluster::suites::{JUNIT, compiled};
 use crate::kernel::ProgramRole;
 use seedfast_campaign::names::kept;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_languages::suites::compiled::CompiledBinary;
 use seedfast_languages::suites::runner_names;
 

@@ -4,8 +4,8 @@ use super::keys::keys_of;
 use super::programs;
 use super::values::{ParseResult, TomlEntry};
 use crate::Cluster;
+use crate::cluster::file::source::ScenarioSource;
 use crate::kernel::ProgramRole;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_harness::checkers::ConsistencyModel;
 use seedfast_harness::workloads::{ReadyWorkload, WorkloadKind};
 

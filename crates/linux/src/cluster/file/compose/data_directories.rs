@@ -5,9 +5,9 @@
 
 use super::tables::{ComposeOrigins, program_name};
 use crate::Cluster;
+use crate::cluster::file::source::ScenarioSource;
 use crate::cluster::file::values::in_order;
 use crate::cluster::spec::volumes::{MountSpec, MountUse, VolumeName};
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::ComposeProject;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

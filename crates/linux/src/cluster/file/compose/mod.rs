@@ -8,10 +8,10 @@ mod tables;
 use super::keys::keys_of;
 use super::values::{Mistake, ParseResult, TomlEntry, in_order, suggestion};
 use crate::Cluster;
+use crate::cluster::file::source::ScenarioSource;
 use crate::cluster::spec::volumes::VolumeName;
 use crate::kernel::settings::container::MountBoundary;
 pub(super) use problems::report;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::{
     ComposePlace, ComposeProject, ComposeRequest, ComposeService, ServiceMountSource, examine,
 };

@@ -3,10 +3,10 @@
 use super::tables::{ComposeOrigins, program_name};
 use crate::Cluster;
 use crate::cluster::file::keys::keys_of;
+use crate::cluster::file::source::ScenarioSource;
 use crate::cluster::file::values::{Mistake, ParseResult, TomlEntry, in_order};
 use crate::cluster::file::{apply, container, lifecycle, programs};
 use crate::kernel::ProgramRole;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::OpenArchives;
 use seedfast_containers::compose::{
     ComposePlace, ComposeProblem, ComposeProject, ServiceOmission, join_path, omissions,

@@ -1,7 +1,7 @@
 //! The files of a Compose project, on the disk or in a bundle.
 
 use crate::cluster::file::secrets::{conceal_env_file, conceal_secret};
-use seedfast_campaign::scenario_files::ScenarioSource;
+use crate::cluster::file::source::ScenarioSource;
 use seedfast_campaign::{decode, decode_allowing_latin_1};
 use seedfast_containers::compose::{ComposeFiles, join_path};
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! Spells a service in the keys of a cluster file.
 
 use super::source::portable;
+use crate::cluster::file::source::ScenarioSource;
 use crate::cluster::file::values::Mistake;
-use seedfast_campaign::scenario_files::ScenarioSource;
 use seedfast_containers::compose::{
     ComposePlace, ComposeService, ServiceHealthCheck, ServiceMount, ServiceMountSource,
 };

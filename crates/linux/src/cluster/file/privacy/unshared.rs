@@ -12,7 +12,7 @@ use std::process::Command;
 
 /// Returns those of a project's files that git ignores or does not track. All paths are absolute, and have no links to
 /// directories.
-pub fn unshared_files(project: &Path, files: &[&Path]) -> BTreeSet<PathBuf> {
+pub(super) fn unshared_files(project: &Path, files: &[&Path]) -> BTreeSet<PathBuf> {
     let of_project = repository_of(project);
     let mut trees = BTreeMap::new();
     let is_unshared = |file: &&Path| {

@@ -56,19 +56,14 @@
 //! - A page shows the first 48 bytes of each packet, which can be part of an undeclared token.
 
 mod credentials;
-mod local_copies;
+mod unshared;
 
-use crate::base::encoding::{decode, decode_leniently, is_utf16};
-use crate::base::files;
-use crate::store::inputs::hash;
-use crate::store::scenario_files::UnsharedFilter;
-use crate::store::scenario_source::TEXT_BYTES;
+use super::source::TEXT_BYTES;
 pub(super) use credentials::LONGEST_SETTINGS;
+use seedfast_campaign::scenario_files::hash;
+use seedfast_campaign::{decode, decode_leniently, files, is_utf16};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-
-/// The digits that are kept of the hash of a private file: enough to notice a change, and too few to confirm a guess.
-pub(crate) const SECRET_DIGITS: usize = 3;
 
 /// The files of which bundles have only a short hash.
 pub(super) struct PrivateFiles {
@@ -78,9 +73,8 @@ pub(super) struct PrivateFiles {
     places: BTreeSet<PathBuf>,
     /// The hashes of their contents, by which a link, a copy or another spelling of a path is recognised.
     hashes: BTreeSet<String>,
-    /// The files that `unshared` has not been applied to yet.
+    /// The files for which git has not been asked yet.
     undecided: BTreeSet<String>,
-    unshared: UnsharedFilter,
 }
 
 /// Returns the text of a file, or none if that is binary. Damage does not keep the rest from being masked.
@@ -93,14 +87,13 @@ fn settings_text(bytes: &[u8]) -> String {
 }
 
 impl PrivateFiles {
-    pub(super) fn new(project: &Path, unshared: UnsharedFilter) -> Self {
+    pub(super) fn new(project: &Path) -> Self {
         PrivateFiles {
             project: project.canonicalize().unwrap_or_else(|_| project.to_owned()),
             paths: BTreeSet::new(),
             places: BTreeSet::new(),
             hashes: BTreeSet::new(),
             undecided: BTreeSet::new(),
-            unshared,
         }
     }
 
@@ -174,7 +167,7 @@ impl PrivateFiles {
             }
         }
         let places = Vec::from_iter(paths_by_place.keys().map(PathBuf::as_path));
-        let unshared = (self.unshared)(&self.project, &places);
+        let unshared = unshared::unshared_files(&self.project, &places);
         paths_by_place.retain(|place, _| unshared.contains(place) || self.is_closed(place));
         paths_by_place.into_values().flatten().collect()
     }

@@ -1,7 +1,7 @@
 //! Recognises private keys by their contents and files of credentials by their names, and finds the secrets in them.
 
-use crate::base::secrets::{self, Secrecy, is_secret_name, looks_generated};
 use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
+use seedfast_campaign::secrets::{self, Secrecy, is_secret_name, looks_generated};
 use std::path::{Path, PathBuf};
 
 /// What ends the first line of a key in PEM, OpenSSH, PGP, SSH2 and OpenVPN, and what begins one of PuTTY and age.
@@ -38,7 +38,7 @@ const GENERATED_EXTENSIONS: &str = "c cjs css go h html java js log map md mjs o
 const LIST_EXTENSIONS: &str = "list lst txt";
 const QUOTES: [char; 2] = ['"', '\''];
 /// The length up to which an unshared file may be one of settings.
-pub(in crate::store) const LONGEST_SETTINGS: u64 = 16 << 10;
+pub(crate) const LONGEST_SETTINGS: u64 = 16 << 10;
 
 fn is_among(word: Option<&std::ffi::OsStr>, list: &str) -> bool {
     word.is_some_and(|word| list.split(' ').any(|listed| word.eq_ignore_ascii_case(listed)))

@@ -1,10 +1,10 @@
 //! Reads the files of a scenario from the disk or from a bundle, and selects what a new bundle keeps of them.
 
-use crate::base::encoding::decode;
-use crate::base::{files, names, parameters, secrets};
-use crate::store::inputs::{ScenarioInputs, hash, is_same_hash};
-use crate::store::privacy::{LONGEST_SETTINGS, PrivateFiles, SECRET_DIGITS};
-use crate::store::scenario_files::{UnsharedFilter, file_name};
+use super::privacy::{LONGEST_SETTINGS, PrivateFiles};
+use seedfast_campaign::scenario_files::{
+    LoadedFiles, SECRET_DIGITS, ScenarioInputs, file_name, hash, is_same_hash,
+};
+use seedfast_campaign::{decode, files, names, parameters, secrets};
 use seedfast_sim::sorting::SharedSort;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -25,7 +25,7 @@ struct CopiedFile {
 }
 
 /// The files of one scenario, on the disk or in a bundle. It records what the parser reads.
-pub struct ScenarioSource {
+pub(crate) struct ScenarioSource {
     name: &'static str,
     /// The values of `--set`, with the secrets that the name lacks.
     parameters: BTreeMap<&'static str, &'static str>,
@@ -41,22 +41,23 @@ pub struct ScenarioSource {
     pub(super) needed: BTreeSet<String>,
     /// The files that are only copied to nodes.
     copied: BTreeMap<String, CopiedFile>,
-    pub(super) private: PrivateFiles,
+    private: PrivateFiles,
 }
 
 impl ScenarioSource {
-    pub(super) fn new(name: &str, saved: Option<&ScenarioInputs>, unshared: UnsharedFilter) -> Self {
+    pub(super) fn new(name: &str, saved: Option<&ScenarioInputs>) -> Self {
         let (file, _) = parameters::split(name);
         let path = std::path::absolute(file).unwrap_or_else(|_| file.into());
         let former = saved.and_then(|saved| saved.directory.as_deref()).map(Path::new);
         let directory = former.filter(|former| !path.exists() && former.is_dir()).or(path.parent());
         let directory = directory.unwrap_or(&path).to_owned();
-        let read = ScenarioInputs { directory: Some(directory.display().to_string()), ..Default::default() };
+        let mut read = ScenarioInputs::default();
+        read.directory = Some(directory.display().to_string());
         secrets::add_name(&directory.display().to_string());
         let mut source = ScenarioSource {
             name: names::kept(&parameters::without_secrets(name)),
             parameters: parameters::split(names::kept(name)).1,
-            private: PrivateFiles::new(&directory, unshared),
+            private: PrivateFiles::new(&directory),
             directory,
             saved: saved.cloned(),
             read,
@@ -80,33 +81,33 @@ impl ScenarioSource {
     }
 
     /// Returns the name that the scenario must have.
-    pub fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         self.name
     }
 
     /// Returns the values that `--set` gives to parameters.
-    pub fn parameters(&self) -> BTreeMap<&'static str, &'static str> {
+    pub(crate) fn parameters(&self) -> BTreeMap<&'static str, &'static str> {
         self.parameters.clone()
     }
 
     /// Returns the directory to which the paths in the description refer.
-    pub fn directory(&self) -> &Path {
+    pub(crate) fn directory(&self) -> &Path {
         &self.directory
     }
 
     /// Returns the digest that a container image had in the run of a bundle.
-    pub fn pinned_image(&self, name: &str) -> Option<&str> {
+    pub(crate) fn pinned_image(&self, name: &str) -> Option<&str> {
         // A tag may also move between two programs that use it.
         self.read.images.get(name).or_else(|| self.saved.as_ref()?.images.get(name)).map(String::as_str)
     }
 
     /// Records the digest of a container image.
-    pub fn pin_image(&mut self, name: &str, digest: &str) {
+    pub(crate) fn pin_image(&mut self, name: &str, digest: &str) {
         self.read.images.insert(name.to_owned(), digest.to_owned());
     }
 
     /// Reads the description itself, with `\n` as its line break and without a byte order mark.
-    pub fn description(&mut self) -> Result<String, String> {
+    pub(crate) fn description(&mut self) -> Result<String, String> {
         let name = file_name(self.name);
         let text = decode(&self.fetch(name)?).map_err(|why| why.to_string())?;
         self.record(name, text.as_bytes());
@@ -115,17 +116,17 @@ impl ScenarioSource {
     }
 
     /// Reads a file on whose contents every run depends.
-    pub fn read(&mut self, path: &str) -> Result<Vec<u8>, String> {
+    pub(crate) fn read(&mut self, path: &str) -> Result<Vec<u8>, String> {
         self.add_name(path);
         self.needed.insert(path.to_owned());
         self.fetch(path).inspect(|bytes| self.record(path, bytes))
     }
 
     /// Reads a file that nodes get as `convert` returns it. Unless the description names it by itself, a bundle has its
-    /// text only if the run [reads](crate::executor::MachineReads::sources) it.
+    /// text only if the run [reads](seedfast_campaign::executor::MachineReads::sources) it.
     ///
     /// If a bundle's run did not read it and this machine lacks it, the result is a [stand-in](Self::is_stand_in).
-    pub fn read_for_nodes(
+    pub(crate) fn read_for_nodes(
         &mut self,
         path: &str,
         is_named: bool,
@@ -173,21 +174,17 @@ impl ScenarioSource {
     }
 
     /// Whether nodes have other bytes in place of a file, so that a run which reads them has to be refused.
-    pub fn is_stand_in(&self, path: &str) -> bool {
+    pub(crate) fn is_stand_in(&self, path: &str) -> bool {
         self.copied.get(path).is_some_and(|copy| copy.is_stand_in)
     }
 
-    pub(super) fn stand_ins(&self) -> Vec<String> {
-        self.copied.keys().filter(|path| self.is_stand_in(path)).cloned().collect()
-    }
-
     /// Whether the scenario is that of a bundle.
-    pub fn is_bundle(&self) -> bool {
+    pub(crate) fn is_bundle(&self) -> bool {
         self.saved.is_some()
     }
 
     /// Whether a file exists or, for a bundle, was read.
-    pub fn has_file(&self, path: &str) -> bool {
+    pub(crate) fn has_file(&self, path: &str) -> bool {
         self.saved
             .as_ref()
             .map_or_else(|| self.directory.join(path).is_file(), |saved| saved.sources.contains_key(path))
@@ -195,7 +192,7 @@ impl ScenarioSource {
 
     /// Records what the parser has found on this machine, such as the matches of a pattern, and returns it. A bundle's
     /// answer to the same question takes its place.
-    pub fn answer(&mut self, question: &str, found: Vec<String>) -> Vec<String> {
+    pub(crate) fn answer(&mut self, question: &str, found: Vec<String>) -> Vec<String> {
         let answer =
             self.saved.as_ref().and_then(|saved| saved.answers.get(question).cloned()).unwrap_or(found);
         self.read.answers.insert(question.to_owned(), answer.clone());
@@ -203,12 +200,12 @@ impl ScenarioSource {
     }
 
     /// Whether a bundle has such an answer.
-    pub fn has_answer(&self, question: &str) -> bool {
+    pub(crate) fn has_answer(&self, question: &str) -> bool {
         self.saved.as_ref().is_some_and(|saved| saved.answers.contains_key(question))
     }
 
     /// Returns a variable of this process, which stays out of bundles. One that a bundle's run did not have is unset.
-    pub fn variable(&mut self, name: &str) -> Option<String> {
+    pub(crate) fn variable(&mut self, name: &str) -> Option<String> {
         let key = format!("${name}");
         let value = std::env::var(name).ok().filter(|_| !self.is_bundle() || self.has_file(&key))?;
         self.conceal(Some(name), &value);
@@ -224,28 +221,28 @@ impl ScenarioSource {
     }
 
     /// Keeps the secrets in the value of a variable or, without a name, a whole secret out of bundles and reports.
-    pub fn conceal(&mut self, name: Option<&str>, value: &str) {
+    pub(crate) fn conceal(&mut self, name: Option<&str>, value: &str) {
         secrets::add(name, value);
     }
 
     /// Keeps the contents of a file out of bundles under any path, so that a replay reads it from the disk.
-    pub fn conceal_file(&mut self, path: &str) {
+    pub(crate) fn conceal_file(&mut self, path: &str) {
         let contents = self.fetch(path).unwrap_or_default();
         self.private.add_file(path, &contents);
     }
 
     /// Keeps the secrets of a file that nodes may read through a mount out of bundles and reports.
-    pub fn examine_mounted(&mut self, path: &str, contents: &[u8]) {
+    pub(crate) fn examine_mounted(&mut self, path: &str, contents: &[u8]) {
         self.private.examine(path, contents);
     }
 
     /// Adds the name of a program, an image or a path, which masking leaves intact.
-    pub fn add_name(&self, name: &str) {
+    pub(crate) fn add_name(&self, name: &str) {
         secrets::add_name(name);
     }
 
     /// Decides which of the files so far are [private](Self::is_private).
-    pub fn find_private_files(&mut self) {
+    pub(crate) fn find_private_files(&mut self) {
         let mut unshared = self.private.take_unshared();
         // A local copy stays private, whatever has become of its file.
         let recorded = self.saved.iter().flat_map(|saved| &saved.sources);
@@ -267,7 +264,7 @@ impl ScenarioSource {
     }
 
     /// Whether no bundle or report may have the contents of a file.
-    pub fn is_private(&self, path: &str) -> bool {
+    pub(crate) fn is_private(&self, path: &str) -> bool {
         self.read.sources.get(path).is_some_and(|hash| self.private.contains(path, hash))
     }
 
@@ -295,60 +292,8 @@ impl ScenarioSource {
         std::iter::once(file_name(self.name)).chain(others.map(String::as_str))
     }
 
-    /// Keeps on this machine the files that a new bundle with these inputs lacks because of their secrets.
-    pub(super) fn keep_local_copies(&self, inputs: &ScenarioInputs, reads: Option<&BTreeSet<String>>) {
-        for path in self.wanted_files(reads).filter(|path| !inputs.texts.contains_key(*path)) {
-            if let Some(contents) = self.short_contents(path)
-                && (self.is_private(path) || str::from_utf8(&contents).is_ok_and(secrets::has_credential))
-            {
-                inputs.keep_local_copy(path, &contents);
-            }
-        }
-    }
-
-    /// Returns what a bundle records, given the copies that its run has read, if those are known. If they are not,
-    /// all count as unread, so that a replay lacks only those that it reads.
-    pub(super) fn inputs(&self, reads: Option<&BTreeSet<String>>) -> ScenarioInputs {
-        let mut inputs = ScenarioInputs { texts: BTreeMap::new(), ..self.read.clone() };
-        for (_, hash) in inputs.sources.iter_mut().filter(|(path, _)| self.is_private(path)) {
-            hash.truncate(SECRET_DIGITS);
-        }
-        let mut room = TEXT_BYTES;
-        for path in self.wanted_files(reads) {
-            if !inputs.texts.contains_key(path)
-                && let Some(text) = self.shared_text(path).filter(|text| text.len() <= room)
-            {
-                room -= text.len();
-                inputs.texts.insert(path.to_owned(), text);
-            }
-        }
-        for (path, copy) in &self.copied {
-            let is_read = reads.is_some_and(|reads| reads.contains(path));
-            if !(is_read || self.needed.contains(path) || inputs.texts.contains_key(path)) {
-                inputs.unread.insert(path.clone(), copy.length);
-                inputs.unread_executables.extend(copy.is_executable.then(|| path.clone()));
-            }
-        }
-        inputs
-    }
-
-    /// Returns the files that were edited on the disk, although the scenario was built from a bundle's copies of them.
-    pub(super) fn edited_files(&self) -> Vec<String> {
-        let is_edited = |path: &&String| {
-            self.saved_contents(path).is_some_and(|saved| {
-                let here = self.read_disk(path, u64::MAX);
-                here.is_ok_and(|here| {
-                    here != saved && (decode(&here).is_err() || decode(&here) != decode(&saved))
-                })
-            })
-        };
-        let Some(saved) = &self.saved else { return Vec::new() };
-        let copied = saved.sources.keys().filter(|path| !saved.unread.contains_key(*path));
-        copied.filter(is_edited).cloned().collect()
-    }
-
     /// Returns the files below a directory, relative to it and in order; `None` if the path is no directory.
-    pub fn list(&self, path: &str) -> Option<Vec<String>> {
+    pub(crate) fn list(&self, path: &str) -> Option<Vec<String>> {
         if let Some(saved) = &self.saved {
             let below = saved.sources.keys().filter_map(|name| name.strip_prefix(path)?.strip_prefix('/'));
             let below: Vec<String> = below.map(str::to_owned).collect();
@@ -369,12 +314,12 @@ impl ScenarioSource {
     }
 
     /// Reads a file on which runs do not depend, or not by way of its bytes in the description.
-    pub fn fetch(&self, path: &str) -> Result<Vec<u8>, String> {
+    pub(crate) fn fetch(&self, path: &str) -> Result<Vec<u8>, String> {
         self.fetch_beginning(path, u64::MAX)
     }
 
     /// Like [`fetch`](Self::fetch), but may stop after `length` bytes.
-    pub fn fetch_beginning(&self, path: &str, length: u64) -> Result<Vec<u8>, String> {
+    pub(crate) fn fetch_beginning(&self, path: &str, length: u64) -> Result<Vec<u8>, String> {
         if let Some(contents) = self.saved_contents(path) {
             return Ok(contents);
         }
@@ -414,5 +359,64 @@ impl ScenarioSource {
             let former = self.read.texts.insert(path.to_owned(), text.to_owned());
             self.text_bytes = self.text_bytes + text.len() - former.map_or(0, |former| former.len());
         }
+    }
+}
+
+impl LoadedFiles for ScenarioSource {
+    fn keep_local_copies(&self, inputs: &ScenarioInputs, reads: Option<&BTreeSet<String>>) {
+        for path in self.wanted_files(reads).filter(|path| !inputs.texts.contains_key(*path)) {
+            if let Some(contents) = self.short_contents(path)
+                && (self.is_private(path) || str::from_utf8(&contents).is_ok_and(secrets::has_credential))
+            {
+                inputs.keep_local_copy(path, &contents);
+            }
+        }
+    }
+
+    fn inputs(&self, reads: Option<&BTreeSet<String>>) -> ScenarioInputs {
+        let mut inputs = self.read.clone();
+        inputs.texts.clear();
+        for (_, hash) in inputs.sources.iter_mut().filter(|(path, _)| self.is_private(path)) {
+            hash.truncate(SECRET_DIGITS);
+        }
+        let mut room = TEXT_BYTES;
+        for path in self.wanted_files(reads) {
+            if !inputs.texts.contains_key(path)
+                && let Some(text) = self.shared_text(path).filter(|text| text.len() <= room)
+            {
+                room -= text.len();
+                inputs.texts.insert(path.to_owned(), text);
+            }
+        }
+        for (path, copy) in &self.copied {
+            let is_read = reads.is_some_and(|reads| reads.contains(path));
+            if !(is_read || self.needed.contains(path) || inputs.texts.contains_key(path)) {
+                inputs.unread.insert(path.clone(), copy.length);
+                inputs.unread_executables.extend(copy.is_executable.then(|| path.clone()));
+            }
+        }
+        inputs
+    }
+
+    fn edited_files(&self) -> Vec<String> {
+        let is_edited = |path: &&String| {
+            self.saved_contents(path).is_some_and(|saved| {
+                let here = self.read_disk(path, u64::MAX);
+                here.is_ok_and(|here| {
+                    here != saved && (decode(&here).is_err() || decode(&here) != decode(&saved))
+                })
+            })
+        };
+        let Some(saved) = &self.saved else { return Vec::new() };
+        let copied = saved.sources.keys().filter(|path| !saved.unread.contains_key(*path));
+        copied.filter(is_edited).cloned().collect()
+    }
+
+    fn stand_ins(&self) -> Vec<String> {
+        self.copied.keys().filter(|path| self.is_stand_in(path)).cloned().collect()
+    }
+
+    fn is_private_place(&self, path: &Path) -> bool {
+        self.private.contains_place(path)
     }
 }

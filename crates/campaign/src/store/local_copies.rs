@@ -3,9 +3,8 @@
 //! They are in the user's directory for state, because CI uploads the directory of the bundles, and often shares the
 //! cache between jobs. A bundle needs no field for them: their names follow from what it records of each file.
 
-use super::SECRET_DIGITS;
 use crate::base::files;
-use crate::store::inputs::{ScenarioInputs, hash, is_same_hash};
+use crate::store::inputs::{SECRET_DIGITS, ScenarioInputs, hash, is_same_hash};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
@@ -21,13 +20,14 @@ impl ScenarioInputs {
     }
 
     /// Returns what a source contained in the run, if this machine has kept that.
-    pub(in crate::store) fn local_copy(&self, path: &str) -> Option<Vec<u8>> {
+    #[doc(hidden)]
+    pub fn local_copy(&self, path: &str) -> Option<Vec<u8>> {
         let contents = std::fs::read(self.place_of_copy(path)?).ok()?;
         is_same_hash(&self.sources[path], &hash(&contents)).then_some(contents)
     }
 
     /// Replaces the text of a source, which the caller has removed, by a short hash and a local copy.
-    pub(in crate::store) fn withhold(&mut self, path: &str, text: &str) {
+    pub(super) fn withhold(&mut self, path: &str, text: &str) {
         let whole = hash(text.as_bytes());
         // The file may also be listed under another spelling of its path.
         for recorded in self.sources.values_mut().filter(|recorded| **recorded == whole) {
@@ -37,7 +37,8 @@ impl ScenarioInputs {
     }
 
     /// Keeps what a source contained in the run. If that fails, a replay reads the project's file, as it does elsewhere.
-    pub(in crate::store) fn keep_local_copy(&self, path: &str, contents: &[u8]) {
+    #[doc(hidden)]
+    pub fn keep_local_copy(&self, path: &str, contents: &[u8]) {
         // Workers make bundles at the same time, and would share a temporary file.
         static WRITING: Mutex<()> = Mutex::new(());
         let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
