@@ -1,10 +1,11 @@
 //! The scenarios of single components pass, are deterministic, and keep the runs of their stored plans.
 
+use seedfast_campaign::LegacyPlan;
 use seedfast_campaign::bundle::Bundle;
 use seedfast_components::component::{JOURNAL, REPLICA, STORE};
 use seedfast_components::transport::TRANSPORT;
 use seedfast_scenarios::probes::OF_SPACE;
-use seedfast_sim::{LegacyPlan, NoTrace, Outcome, Plan, Scenario, World};
+use seedfast_sim::{NoTrace, Outcome, Plan, Scenario, World};
 use seedfast_testkit::fixtures::releases;
 use seedfast_testkit::pins::{Pin, assert_pinned};
 use std::collections::BTreeMap;

@@ -67,7 +67,7 @@ const BENCHES: [(&str, BenchKind); 18] = [
     ("core", BenchKind::Example("seedfast-core", "throughput")),
     ("standard", BenchKind::Example("seedfast-scenarios", "standard")),
     ("journal", BenchKind::Example("seedfast-components", "journal")),
-    ("histories", BenchKind::Example("seedfast-harness", "histories")),
+    ("histories", BenchKind::Example("seedfast-campaign", "histories")),
     (ALLOCATIONS, BenchKind::Example("seedfast-server", "allocations")),
     ("kv", BenchKind::Service),
     ("everything", BenchKind::Long(everything)),
