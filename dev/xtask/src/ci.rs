@@ -2,25 +2,28 @@
 
 use crate::campaign::{Flavour, SimulatorProgram, build, build_program, build_release};
 use crate::newcomer::{readme, tutorial};
-use crate::{TaskError, TaskResult, cannot, edges, failed, guest, javascript, shell, task, torture};
-use CiCheck::{Always, Heavy, Scaled};
+use crate::products::Product::{self, Programs, Protocols, Store};
+use crate::{TaskResult, cannot, edges, failed, guest, javascript, shell, task, test_step, torture};
+use CiCheck::{Always, ByProduct, Heavy, Scaled};
 use clap::builder::PossibleValuesParser;
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::io;
+use std::path::PathBuf;
+use std::process::Child;
 use std::sync::Mutex;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-/// A step: its name, which is that of its task if it has one, and what it runs.
-type CiStep = (&'static str, CiCheck);
+/// A step: its name, which is that of its task if it has one, the products that it checks, and what it runs.
+type CiStep = (&'static str, &'static [Product], CiCheck);
 
 /// What a step runs, with and without `--all`.
 #[derive(Clone, Copy)]
 enum CiCheck {
     /// The same in both cases.
     Always(fn() -> TaskResult),
+    /// The same in both cases, for the selected products.
+    ByProduct(fn(&[Product]) -> TaskResult),
     /// Only with `--all`, or if it is chosen.
     Heavy(fn() -> TaskResult),
     /// `light` on the build of the tests, and with `--all` the `full` check on the release builds.
@@ -35,48 +38,57 @@ const RELEASE_BUILDS: &str = "release-builds";
 /// Without `--all` they use only the build of the tests, because a first run on two cores has 70 minutes, of which the
 /// release builds alone would take more than ten. Steps that install or build much else are heavy for the same reason.
 const STEPS: &[CiStep] = &[
-    ("format", Always(format)),
-    ("edges", Always(edges::run)),
-    ("javascript", Always(javascript::run)),
-    ("python", Always(crate::python::run)),
-    ("workflows", Always(crate::workflows::in_ci)),
-    ("alerts", Always(crate::alerts::in_ci)),
-    ("book", Always(crate::book::in_ci)),
-    ("golden", Always(|| task("golden"))),
-    ("clippy", Always(clippy)),
-    ("packages", Always(packages)),
-    ("tests", Always(tests)),
-    ("torture", Always(torture::short)),
-    ("campaign", Always(|| campaign(Flavour::DEBUG, 1_000))),
-    ("executables", Always(crate::executables::in_ci)),
-    ("correct", Always(crate::correct::in_ci)),
-    ("roots", Heavy(crate::roots::in_ci)),
-    ("compose", Heavy(crate::compose::in_ci)),
-    ("raft-tutorial", Heavy(|| task("raft-tutorial"))),
-    (RELEASE_BUILDS, Heavy(build_release)),
-    ("determinism", Scaled { light: crate::determinism::of_test_build, full: || task("determinism") }),
-    ("readme", Scaled { light: || readme::in_ci(Flavour::DEBUG), full: || readme::in_ci(Flavour::USUAL) }),
+    ("format", &Product::ALL, Always(format)),
+    ("edges", &Product::ALL, Always(edges::run)),
+    ("javascript", &Product::ALL, Always(javascript::run)),
+    ("python", &Product::ALL, Always(crate::python::run)),
+    ("workflows", &Product::ALL, Always(crate::workflows::in_ci)),
+    ("alerts", &[Protocols, Store], Always(crate::alerts::in_ci)),
+    ("book", &Product::ALL, Always(crate::book::in_ci)),
+    ("golden", &Product::ALL, Always(|| task("golden"))),
+    ("clippy", &Product::ALL, Always(clippy)),
+    ("packages", &Product::ALL, Always(packages)),
+    ("tests", &Product::ALL, ByProduct(test_step::run)),
+    ("torture", &[Store], Always(torture::short)),
+    ("campaign", &[Store], Always(|| campaign(Flavour::DEBUG, 1_000))),
+    ("executables", &[Programs], Always(crate::executables::in_ci)),
+    ("correct", &[Programs], Always(crate::correct::in_ci)),
+    ("roots", &[Programs], Heavy(crate::roots::in_ci)),
+    ("compose", &[Programs], Heavy(crate::compose::in_ci)),
+    ("raft-tutorial", &[Protocols], Heavy(|| task("raft-tutorial"))),
+    (RELEASE_BUILDS, &[Store, Programs], Heavy(build_release)),
+    (
+        "determinism",
+        &[Store],
+        Scaled { light: crate::determinism::of_test_build, full: || task("determinism") },
+    ),
+    (
+        "readme",
+        &[Store, Programs],
+        Scaled { light: || readme::in_ci(Flavour::DEBUG), full: || readme::in_ci(Flavour::USUAL) },
+    ),
     (
         "tutorial",
+        &[Programs],
         Scaled { light: || tutorial::in_ci(Flavour::DEBUG), full: || tutorial::in_ci(Flavour::USUAL) },
     ),
-    ("traces", Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") }),
-    ("release-campaign", Heavy(|| campaign(Flavour::USUAL, 5_000))),
-    ("explore", Heavy(|| task("explore"))),
-    ("guest", Heavy(guest::short)),
-    ("confined", Heavy(crate::confined::tests)),
-    ("examples", Heavy(|| task("examples --test"))),
+    ("traces", &[Store], Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") }),
+    ("release-campaign", &[Store], Heavy(|| campaign(Flavour::USUAL, 5_000))),
+    ("explore", &[Store], Heavy(|| task("explore"))),
+    ("guest", &[Store], Heavy(guest::short)),
+    ("confined", &Product::ALL, Heavy(crate::confined::tests)),
+    ("examples", WITH_EXAMPLES, Heavy(|| task("examples --test"))),
     // Last, because they need Python 3.10 or other standard libraries, which a machine may be unable to get.
-    ("spec", Heavy(|| task("spec --quick"))),
-    ("macos", Heavy(crate::macos::run)),
-    ("arm64", Heavy(|| task("arm64"))),
+    ("spec", &[Store], Heavy(|| task("spec --quick"))),
+    ("macos", &Product::ALL, Heavy(crate::macos::run)),
+    ("arm64", &Product::ALL, Heavy(|| task("arm64"))),
 ];
+
+/// The products that have examples outside the root workspace.
+const WITH_EXAMPLES: &[Product] = &[Protocols, Programs];
 
 /// The task that lints the changed examples. It only computes, so it runs while the steps wait or use one processor.
 const LINT_OF_EXAMPLES: &str = "examples --changed";
-
-/// The numbers of passed, failed and skipped tests.
-static TESTS: Mutex<[u64; 3]> = Mutex::new([0; 3]);
 
 /// The checks and tests that did not run, each with its reason.
 static LEFT_OUT: Mutex<Vec<String>> = Mutex::new(Vec::new());
@@ -86,49 +98,115 @@ pub(crate) fn leave_out(what_and_why: String) {
     LEFT_OUT.lock().expect("no holder of the lock panics").push(what_and_why);
 }
 
-/// Returns the parser of the name of a step.
-pub(crate) fn step_names() -> PossibleValuesParser {
-    PossibleValuesParser::new(STEPS.iter().map(|(name, _)| *name))
+#[derive(clap::Args)]
+pub(crate) struct CiArgs {
+    /// Run only the steps and tests of these products, and only the steps with these names
+    #[arg(value_name = "PRODUCT_OR_STEP", value_parser = known_names())]
+    names: Vec<String>,
+    /// Also run the heavy steps, such as the release builds, the guest and other platforms, and the full forms of the others
+    #[arg(long)]
+    all: bool,
+    /// The time in which `.ci/run` has built the tests and this program
+    #[arg(long, hide = true)]
+    build_seconds: Option<u64>,
 }
 
-/// Runs the `chosen` steps, or all, until one fails. What was left out and the counts of the tests end the output.
-pub(crate) fn run(chosen: &[String], all: bool) -> TaskResult {
-    let result = steps(chosen, all);
+fn known_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(
+        Product::ALL.map(Product::name).into_iter().chain(STEPS.iter().map(|step| step.0)),
+    )
+}
+
+impl CiArgs {
+    fn is_named(&self, name: &str) -> bool {
+        self.names.iter().any(|given| given == name)
+    }
+
+    /// Returns the named products, or all if none is named.
+    fn products(&self) -> Vec<Product> {
+        let named: Vec<_> =
+            Product::ALL.into_iter().filter(|product| self.is_named(product.name())).collect();
+        if named.is_empty() { Product::ALL.into() } else { named }
+    }
+
+    fn names_steps(&self) -> bool {
+        STEPS.iter().any(|(name, ..)| self.is_named(name))
+    }
+
+    /// Whether to run something that concerns these products. Names of steps take precedence over those of products.
+    fn selects(&self, step: &str, concerned: &[Product]) -> bool {
+        if self.names_steps() {
+            self.is_named(step)
+        } else {
+            self.products().iter().any(|product| concerned.contains(product))
+        }
+    }
+}
+
+/// The elapsed time of each step that has run.
+#[derive(Default)]
+struct StepTimes(Vec<(&'static str, Duration)>);
+
+impl StepTimes {
+    fn measure(&mut self, name: &'static str, step: impl FnOnce() -> TaskResult) -> TaskResult {
+        let start = Instant::now();
+        let result = step();
+        eprintln!("== {name}: {:.1} s", start.elapsed().as_secs_f64());
+        self.0.push((name, start.elapsed()));
+        result
+    }
+
+    fn print(&self) {
+        let total: Duration = self.0.iter().map(|(_, time)| time).sum();
+        println!();
+        for (name, time) in self.0.iter().chain(&[("all", total)]) {
+            println!("{:7.1} s  {name}", time.as_secs_f64());
+        }
+    }
+}
+
+/// Runs the selected steps until one fails. Their times, what was left out and the counts of the tests end the output.
+pub(crate) fn run(args: &CiArgs) -> TaskResult {
+    let mut times = StepTimes::default();
+    times.0.extend(args.build_seconds.map(|seconds| ("build", Duration::from_secs(seconds))));
+    let result = steps(args, &mut times);
+    times.print();
     for what in LEFT_OUT.lock().expect("no holder of the lock panics").iter() {
         println!("left out: {what}");
     }
-    let [passed, broken, skipped] = *TESTS.lock().expect("no holder of the lock panics");
+    let [passed, broken, skipped] = test_step::counts();
     println!("\n{passed} passed, {broken} failed, {skipped} skipped");
     result
 }
 
-fn steps(chosen: &[String], all: bool) -> TaskResult {
-    let begin = Instant::now();
-    let lint = chosen.is_empty().then(|| IdleTask::start(LINT_OF_EXAMPLES)).transpose()?;
-    let mut builds =
-        (all && chosen.is_empty()).then(|| IdleTask::start(&format!("ci {RELEASE_BUILDS}"))).transpose()?;
-    for (number, (name, check)) in
-        (1..).zip(STEPS).filter(|(_, (name, _))| chosen.is_empty() || chosen.iter().any(|step| step == name))
-    {
-        let step = match *check {
-            Heavy(_) if !all && chosen.is_empty() => {
-                leave_out(format!("{name}: add --all"));
-                continue;
+fn steps(args: &CiArgs, times: &mut StepTimes) -> TaskResult {
+    let lint = args
+        .selects(LINT_OF_EXAMPLES, WITH_EXAMPLES)
+        .then(|| IdleTask::start(LINT_OF_EXAMPLES))
+        .transpose()?;
+    let mut builds = (args.all && args.names.is_empty())
+        .then(|| IdleTask::start(&format!("ci {RELEASE_BUILDS}")))
+        .transpose()?;
+    for (number, &(name, concerned, check)) in (1..).zip(STEPS) {
+        if !args.selects(name, concerned) {
+            if !args.names_steps() {
+                leave_out(format!("{name}: it checks another product"));
             }
-            Scaled { light, .. } if !all => light,
-            Always(step) | Heavy(step) | Scaled { full: step, .. } => step,
-        };
-        eprintln!("\n== {number}/{} {name}", STEPS.len());
-        let start = Instant::now();
-        match builds.take_if(|_| *name == RELEASE_BUILDS) {
-            Some(begun) => begun.finish()?,
-            None => step()?,
+            continue;
         }
-        eprintln!("== {name}: {:.1} s", start.elapsed().as_secs_f64());
+        if matches!(check, Heavy(_)) && !args.all && !args.is_named(name) {
+            leave_out(format!("{name}: add --all"));
+            continue;
+        }
+        eprintln!("\n== {number}/{} {name}", STEPS.len());
+        times.measure(name, || match (builds.take_if(|_| name == RELEASE_BUILDS), check) {
+            (Some(begun), _) => begun.finish(),
+            (None, ByProduct(step)) => step(&args.products()),
+            (None, Scaled { light, .. }) if !args.all => light(),
+            (None, Always(step) | Heavy(step) | Scaled { full: step, .. }) => step(),
+        })?;
     }
-    lint.map_or(Ok(()), IdleTask::finish)?;
-    eprintln!("== all: {:.1} s", begin.elapsed().as_secs_f64());
-    Ok(())
+    lint.map_or(Ok(()), |lint| times.measure("the rest of the lint of examples", || lint.finish()))
 }
 
 /// Runs a task that takes `--binary` with the build of the tests.
@@ -208,52 +286,6 @@ fn clippy() -> TaskResult {
     Ok(())
 }
 
-/// Runs clippy over the workspaces that the root excludes, or their tests.
-pub(crate) fn examples(only_changed: bool, runs_tests: bool) -> TaskResult {
-    let manifest: toml::Table =
-        shell::read(&shell::root().join("Cargo.toml"))?.parse().expect("cargo has read the manifest");
-    let excluded =
-        manifest["workspace"]["exclude"].as_array().into_iter().flatten().filter_map(toml::Value::as_str);
-    for path in excluded.filter(|path| path.starts_with("examples/")) {
-        if only_changed && crate::last_release::has_same_build(path)? {
-            println!("left out: {path}, which is as in the last release");
-            continue;
-        }
-        if runs_tests {
-            // They keep their own profiles, because campaigns need the optimiser.
-            let mut cargo = shell::cargo();
-            cargo.current_dir(shell::root().join(path)).args(["test", "--quiet", "--locked"]);
-            cargo.args((path == "examples/deep-bugs").then_some("--release"));
-            shell::run(cargo.env("CARGO_TARGET_DIR", shell::target().join("example-tests")))?;
-            continue;
-        }
-        shell::run(in_example("clippy", Path::new(path)).args(["--locked", "--", "-D", "warnings"]))?;
-    }
-    Ok(())
-}
-
-/// Creates a command of cargo for the workspace of an example. They share a build directory, and with it most
-/// dependencies.
-fn in_example(subcommand: &str, folder: &Path) -> Command {
-    let mut cargo = shell::cargo();
-    cargo.args([subcommand, "--quiet", "--all-targets", "--manifest-path"]).arg(folder.join("Cargo.toml"));
-    if folder.ends_with("examples/crates") {
-        // The same Rust code, without minutes of compiling SQLite and aws-lc.
-        cargo.args(["--no-default-features", "--features", "ring"]);
-    }
-    if folder.ends_with("examples/libraries") || folder.ends_with("examples/tokio") {
-        // Only its tests compile the large libraries.
-        cargo.arg("--no-default-features");
-    }
-    // Nothing is run, and workspaces share a dependency only if their profiles agree.
-    for setting in ["opt-level=0", "debug=false", "debug-assertions=true", "overflow-checks=true"] {
-        cargo.arg(format!("--config=profile.dev.{setting}"));
-        cargo.arg(format!("--config=profile.dev.package.'*'.{setting}"));
-    }
-    cargo.env("CARGO_TARGET_DIR", shell::target().join("examples")).env("CARGO_INCREMENTAL", "0");
-    cargo
-}
-
 /// Packs every crate that is published, and builds the documentation as docs.rs would. The other steps compile the same
 /// files, so the packages are not built again.
 fn packages() -> TaskResult {
@@ -292,85 +324,21 @@ fn campaign(flavour: Flavour, count: u64) -> TaskResult {
     }
 }
 
-/// Installs the test runners that `.ci/runners/` pins, and returns their directory.
-fn install_runners() -> TaskResult<PathBuf> {
-    let directory = shell::target().join("tools/runners");
-    crate::python::environment("runners/.venv", ".ci/runners/requirements.txt")?;
-    for name in ["package.json", "package-lock.json"] {
-        shell::write(&directory.join(name), &shell::read(&shell::root().join(".ci/runners").join(name))?)?;
-    }
-    javascript::install(&directory)?;
-    Ok(directory)
-}
-
-/// Runs the README's test command and adds up its results.
-fn tests() -> TaskResult {
-    let mut cargo = shell::cargo();
-    // Tests report on standard error that they are left out.
-    let pipe = io::pipe().and_then(|(reader, writer)| Ok((reader, writer.try_clone()?, writer)));
-    let (output, out, errors) =
-        pipe.map_err(|error| TaskError::Cannot(format!("no pipe can be made: {error}")))?;
-    cargo.env("SEEDFAST_RUNNERS", install_runners()?);
-    cargo.args(["test", "--locked", "--workspace", "--no-fail-fast"]).stdout(out).stderr(errors);
-    eprintln!("$ {}", shell::line(&cargo));
-    let mut child =
-        cargo.spawn().map_err(|error| TaskError::Cannot(format!("cargo cannot be started: {error}")))?;
-    // The output ends only when this process has closed its copies of the pipe.
-    drop(cargo);
-    let mut sum = [0; 3];
-    for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
-        let line = String::from_utf8_lossy(&line);
-        println!("{line}");
-        left_out(&line).into_iter().for_each(leave_out);
-        if let Some(counts) = line.strip_prefix("test result: ") {
-            for (sum, count) in sum.iter_mut().zip(results(counts)) {
-                *sum += count;
-            }
-        }
-    }
-    let status =
-        child.wait().map_err(|error| TaskError::Cannot(format!("cannot wait for cargo: {error}")))?;
-    *TESTS.lock().expect("no holder of the lock panics") = sum;
-    if status.success() && sum[0] > 0 {
-        Ok(())
-    } else {
-        failed(format!("`cargo test --workspace` ended with {status}"))
-    }
-}
-
-/// Returns the name and the reason if this line of `cargo test` reports a test that is ignored or left out
-/// (`dev/testkit/src/skip.rs`).
-fn left_out(line: &str) -> Option<String> {
-    if let Some((_, report)) = line.split_once("left out: ") {
-        return Some(report.to_owned());
-    }
-    let (name, reason) = line.strip_prefix("test ")?.split_once(" ... ignored")?;
-    Some(format!("{name}: {}", reason.strip_prefix(", ").unwrap_or("ignored")))
-}
-
-/// Returns the numbers of passed, failed and ignored tests in `ok. 3 passed; 0 failed; 1 ignored; ...`.
-fn results(line: &str) -> [u64; 3] {
-    ["passed", "failed", "ignored"].map(|what| {
-        let words: Vec<&str> = line.split([' ', ';']).filter(|word| !word.is_empty()).collect();
-        let at = words.iter().position(|word| *word == what);
-        at.and_then(|at| words.get(at.checked_sub(1)?)?.parse().ok()).unwrap_or(0)
-    })
-}
-
 #[cfg(test)]
-mod tests_of_results {
-    #[test]
-    fn the_summary_line_of_cargo_test_is_parsed() {
-        let line = "ok. 12 passed; 1 failed; 2 ignored; 0 measured; 0 filtered out; finished in 0.03s";
-        assert_eq!(super::results(line), [12, 1, 2]);
-    }
+mod tests {
+    use super::*;
 
     #[test]
-    fn tests_that_did_not_run_are_found_with_their_reasons() {
-        let lines = ["test a ... ok", "test b ... ignored, slow", "test c ... left out: show: c: no browser"];
-        assert_eq!(
-            lines.map(super::left_out),
-            [None, Some("b: slow".into()), Some("show: c: no browser".into())]
-        );
+    fn a_product_selects_its_steps_unless_steps_are_named() {
+        let selected = |names: &[&str]| -> Vec<&str> {
+            let names = names.iter().map(|name| (*name).to_owned()).collect();
+            let args = CiArgs { names, all: false, build_seconds: None };
+            STEPS.iter().filter(|step| args.selects(step.0, step.1)).map(|step| step.0).collect()
+        };
+        assert_eq!(selected(&[]).len(), STEPS.len());
+        assert_eq!(selected(&["protocols", "store", "programs"]), selected(&[]));
+        assert_eq!(selected(&["torture", "protocols", "tests"]), ["tests", "torture"]);
+        let store = selected(&["store"]);
+        assert_eq!(["tests", "torture", "correct"].map(|step| store.contains(&step)), [true, true, false]);
     }
 }

@@ -1,6 +1,6 @@
 //! The last release: the base of `--changed`, and the server from which `upgrades` begins.
 
-use crate::{TaskResult, cannot, shell};
+use crate::{TaskResult, shell};
 use serde_json::Value;
 use std::path::Path;
 
@@ -20,11 +20,8 @@ pub(crate) fn has_same_build(example: &str) -> TaskResult<bool> {
     let manifest = shell::text(locate.args(["locate-project", "--workspace", "--message-format", "plain"]))?;
     let manifest = Path::new(manifest.trim());
     let lock = shell::read(&manifest.with_file_name("Cargo.lock"))?;
-    let arguments = ["metadata", "--format-version", "1", "--no-deps", "--locked"];
-    let metadata: Value = serde_json::from_str(&shell::text(shell::cargo().args(arguments))?)
-        .or_else(|error| cannot(format!("cargo's metadata is not JSON: {error}")))?;
-    let packages = metadata["packages"].as_array().into_iter().flatten();
-    let mut used = packages.filter(|package| lock.contains(&format!("name = {}", package["name"])));
+    let packages = shell::members("Cargo.toml")?;
+    let mut used = packages.iter().filter(|package| lock.contains(&format!("name = {}", package["name"])));
     let is_same = |package: &Value| {
         let folder = package["manifest_path"].as_str().and_then(|manifest| Path::new(manifest).parent());
         // The crates inherit their dependencies from the root.

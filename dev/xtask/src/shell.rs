@@ -55,6 +55,14 @@ pub(crate) fn test_build() -> Command {
     cargo
 }
 
+/// Returns the members of the workspace with this manifest, as `cargo metadata` describes them.
+pub(crate) fn members(manifest: &str) -> TaskResult<Vec<serde_json::Value>> {
+    let metadata = ["metadata", "--format-version=1", "--no-deps", "--locked", "--manifest-path", manifest];
+    let metadata: serde_json::Value =
+        serde_json::from_str(&text(cargo().args(metadata))?).expect("cargo prints JSON");
+    Ok(metadata["packages"].as_array().cloned().unwrap_or_default())
+}
+
 /// Formats the command as it would be typed in a shell.
 pub(crate) fn line(command: &Command) -> String {
     let program =
