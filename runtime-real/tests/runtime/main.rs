@@ -4,6 +4,7 @@
 mod background;
 #[path = "../common/mod.rs"]
 mod common;
+mod counts;
 mod device;
 mod files;
 mod portable;

@@ -53,7 +53,7 @@
 //! # Rewriting the output
 //!
 //! ```text
-//! SEEDFAST_REWRITE=1 cargo test -p seedfast-scenarios --test stories
+//! SEEDFAST_REWRITE=1 cargo test -p seedfast-scenarios --test simulated stories
 //! ```
 //!
 //! This writes the current output into each file, so review the difference before you commit it. A broken invariant, a

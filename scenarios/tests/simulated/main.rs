@@ -13,5 +13,6 @@ mod recording;
 mod releases;
 mod replicated;
 mod shared;
+mod stories;
 mod story_api;
 mod toy;

@@ -32,8 +32,6 @@ pub(crate) mod outline;
 mod problems;
 mod project;
 mod service;
-#[cfg(test)]
-mod tests;
 mod variables;
 mod words;
 mod yaml;

@@ -1,6 +1,8 @@
 //! Checks the style rules of this repository that can be checked automatically. Each rule is one test.
 
+mod languages;
 mod layers;
+mod links;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! Runs every story in `scenarios/stories/` and compares its output with the text of the file.
 //!
-//! `SEEDFAST_REWRITE=1 cargo test -p seedfast-scenarios --test stories` writes the current output into the files.
+//! `SEEDFAST_REWRITE=1 cargo test -p seedfast-scenarios --test simulated stories` writes the current output into the files.
 //! Review the difference before you commit it.
 
 use seedfast_scenarios::story::script::run;

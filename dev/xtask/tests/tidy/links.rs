@@ -1,5 +1,6 @@
 //! Checks that the Markdown files refer only to files and headings that exist.
 
+use crate::root;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,10 +8,6 @@ use std::path::{Path, PathBuf};
 /// The endings by which a path in back quotes is recognised as a file of this repository.
 const EXTENSIONS: [&str; 12] =
     ["rs", "md", "toml", "tla", "json", "patch", "story", "yaml", "sbatch", "service", "js", "png"];
-
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("xtask lies in dev/")
-}
 
 /// Returns the files below `directory`, without hidden directories and what builds and campaigns leave.
 fn walk(directory: &Path) -> Vec<PathBuf> {

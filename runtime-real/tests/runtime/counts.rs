@@ -1,8 +1,6 @@
 //! Numbers of system calls and allocations per operation. No test asserts a duration.
 
-mod common;
-
-use common::{Temporary, abilities, free_addresses, pause, write_block};
+use crate::common::{Temporary, abilities, free_addresses, pause, write_block};
 use seedfast_core::id::{ClusterId, GroupId, Kind, NodeId, PeerSet};
 use seedfast_core::input::Input;
 use seedfast_core::outbox::Outbox;

@@ -1,6 +1,6 @@
-//! Whole projects in memory. The expected values are those of `docker-compose config`.
+//! Whole Compose projects in memory. The expected values are those of `docker-compose config`.
 
-use super::{ComposeFiles, ComposeRequest, ComposeService, ServiceMountSource, load};
+use seedfast_containers::compose::{ComposeFiles, ComposeRequest, ComposeService, ServiceMountSource, load};
 
 /// Texts by their paths, and variables of the shell as `$NAME`.
 struct Texts<'a>(&'a [(&'a str, &'a str)]);
@@ -30,8 +30,9 @@ impl ComposeFiles for Texts<'_> {
 }
 
 fn services(files: &[(&str, &str)]) -> Result<Vec<ComposeService>, String> {
-    let request =
-        ComposeRequest { files: vec![files[0].0.into()], finds_override: true, ..Default::default() };
+    let mut request = ComposeRequest::default();
+    request.files = vec![files[0].0.into()];
+    request.finds_override = true;
     load(&request, &mut Texts(files)).map(|project| project.services).map_err(|error| error.to_string())
 }
 
