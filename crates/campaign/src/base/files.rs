@@ -189,6 +189,11 @@ pub fn prepare_directory(path: &Path) -> Result<(), UserError> {
     })
 }
 
+/// Returns the checksum of a file, without holding the file in memory.
+pub(crate) fn checksum(path: &Path) -> io::Result<u64> {
+    seedfast_sim::checksum_in_pieces(&mut File::open(path)?)
+}
+
 /// Reads a text file of at most 64 MiB.
 ///
 /// # Errors

@@ -55,8 +55,8 @@ impl BuildIdentity {
             let program = program.unwrap_or_else(|| "unknown".to_owned());
             let executable = path
                 .filter(|_| program != OURS)
-                .and_then(|path| std::fs::read(path).ok())
-                .map(|bytes| format!("{:016x}", seedfast_boundary::checksum::xxh3_64(&bytes)));
+                .and_then(|path| super::files::checksum(&path).ok())
+                .map(|checksum| format!("{checksum:016x}"));
             let stamps = stamp::linked();
             BuildIdentity {
                 program,

@@ -7,7 +7,6 @@
 use crate::base::files;
 use crate::base::text::shell_word;
 use crate::base::user_error::UserError;
-use seedfast_boundary::checksum::xxh3_64;
 use std::cell::RefCell;
 use std::path::Path;
 
@@ -40,9 +39,9 @@ pub fn with_old_program<T>(path: &str, work: impl FnOnce(&str) -> T) -> Result<T
     if !std::fs::metadata(path).map_err(|error| unreadable(&files::plain(&error)))?.is_file() {
         return Err(unreadable("it is no regular file"));
     }
-    let bytes = std::fs::read(path).map_err(|error| unreadable(&files::plain(&error)))?;
+    let checksum = files::checksum(Path::new(path)).map_err(|error| unreadable(&files::plain(&error)))?;
     let name = Path::new(path).file_name().unwrap_or_default().to_string_lossy();
-    let label = format!("{}@{:016x}", name.replace(|letter| !is_plain(letter), "_"), xxh3_64(&bytes));
+    let label = format!("{}@{checksum:016x}", name.replace(|letter| !is_plain(letter), "_"));
     NAMED.set(Some(NamedProgram { path: path.to_owned(), label: label.clone() }));
     let result = work(&label);
     NAMED.take();

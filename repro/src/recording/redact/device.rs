@@ -65,10 +65,15 @@ impl InitialImage {
 
 /// Returns blanks, but zeros for each grain that is all zeros.
 fn blank(bytes: &[u8]) -> Vec<u8> {
-    let grains = bytes.chunks(GRAIN as usize);
-    grains
-        .flat_map(|grain| vec![if grain.iter().all(|byte| *byte == 0) { 0 } else { BLANK }; grain.len()])
-        .collect()
+    // Whole slices are compared and filled, because most of a device passes here, also in unoptimised builds.
+    const ZEROS: [u8; GRAIN as usize] = [0; _];
+    let mut blanks = vec![0; bytes.len()];
+    for (grain, blank) in bytes.chunks(ZEROS.len()).zip(blanks.chunks_mut(ZEROS.len())) {
+        if *grain != ZEROS[..grain.len()] {
+            blank.fill(BLANK);
+        }
+    }
+    blanks
 }
 
 /// The offsets at which a metadata copy can be.
