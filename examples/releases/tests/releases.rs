@@ -55,11 +55,12 @@ fn seeds_find_each_planted_bug() {
         "",
         "its checkpoint is missing",
     ];
-    for (symptom, bug) in symptoms.into_iter().zip(1..) {
+    // Each campaign has one job, and together they take longer than the other tests.
+    seedfast_testkit::overlap::each(symptoms.into_iter().zip(1..), |(symptom, bug)| {
         let text =
             Workplace::new().run(&format!("run OLD --set bug={bug} --seeds 0..400 -j1 --no-shrink"), 1);
         assert!(text.contains(symptom) && text.contains("builds: "), "{text}");
-    }
+    });
 }
 
 #[test]
