@@ -299,9 +299,8 @@ fn packages() -> TaskResult {
 /// Runs seeds that are derived from the sources. Every change of the code gets new ones, and a rebase or a merge of the
 /// same code keeps them, so that CI gives the verdict that the developer saw.
 fn campaign(flavour: Flavour, count: u64) -> TaskResult {
-    // Its mix has the components too, but only `seedfast` has the hash of the core's sources.
     let binary = build_program(SimulatorProgram::COMPONENTS, flavour)?;
-    let build = &build(flavour)?.run(&["--seeds", "0..1"])?["build"];
+    let build = &binary.run(&["--seeds", "0..1"])?["build"];
     let sources = build["sources"].as_str().and_then(|hash| u64::from_str_radix(hash, 16).ok());
     let Some(sources) = sources else {
         return cannot(format!("the build names no hash of its sources: {build}"));
