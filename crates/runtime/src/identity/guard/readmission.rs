@@ -93,9 +93,10 @@ fn step_beside_intact(intact: &[(NodeId, &IdentityClaim)], majority: usize) -> R
         claim.tail.as_ref().is_none_or(|tail| tail.served.is_none())
             || claim.connected.with(*node).and(nodes).len() >= majority
     };
+    let served = tails().filter(|tail| tail.is_served()).count();
     if !intact.iter().any(can_lead) {
         ReadmissionStep::AwaitLinks(nodes)
-    } else if tails().any(HistoryTail::is_served) && tails().any(HistoryTail::is_unserved) {
+    } else if (1..majority).contains(&served) && tails().any(HistoryTail::is_unserved) {
         let writes = tails().map(|tail| tail.mark.position).fold(0, u64::wrapping_add);
         ReadmissionStep::AwaitCatchUp { intact: nodes, writes }
     } else {
