@@ -87,7 +87,8 @@ impl BuildIdentity {
 
     /// Returns the command that starts this program: through cargo in a checkout, and otherwise by its name.
     pub fn command(&self) -> &str {
-        let is_in_checkout = self.is_ours() && std::env::var_os("CARGO_PKG_NAME").is_some();
+        let has_alias = CARGO_ALIAS.get().is_some() && self.program == Self::current().program;
+        let is_in_checkout = (self.is_ours() || has_alias) && std::env::var_os("CARGO_PKG_NAME").is_some();
         let cargo = CARGO_ALIAS.get().copied().unwrap_or("cargo run --release --");
         if is_in_checkout { cargo } else { &self.program }
     }

@@ -1,6 +1,6 @@
 //! The values of `--set`. They are part of the scenario's name, as in `db.toml --set sync=off`, so that bundles, saved
 //! campaigns and reports keep them, and results for different values are never mixed. In place of a secret, the name
-//! has a mark. The label of an [old program](old_program) is one more of these values.
+//! has a mark. The label of an old program is one more of these values.
 
 use crate::base::old_program::{self, UPGRADE_FROM};
 use crate::base::secrets;

@@ -1,6 +1,6 @@
 //! The hidden command `turns`, with which a program runs its nodes for the simulator of a later build, and its format.
 //!
-//! The format is a promise: every later release runs the programs of this one. `tests/fixtures/turns-1` pins it.
+//! The format is a promise: every later release runs the programs of this one. `protocol/tests/fixtures/turns-1` pins it.
 //!
 //! The simulator starts `PROGRAM turns NEWEST_VERSION` with two `channels`, which the program's prints cannot reach. The
 //! program sends `MAGIC`, the version that it has chosen (1), and its description. From then on it sends one reply to each

@@ -88,6 +88,7 @@ fn a_node_that_has_served_with_a_reverted_one_refuses_the_witness_while_that_is_
     site.start(&[0, 1]);
     repeat_until(&mut connect(&site.nodes), HandOver(NodeId(1)), Done);
     site.put(2, 6);
+    site.await_stored(1, "served=2");
     site.nodes.kill(&[0]);
     site.start(&[2]);
     site.nodes.prints(1, "refuse the nodes [2], which remember another history of node 0");
