@@ -6,7 +6,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "a benchmark measures real time")]
 
 use seedfast_components::explore::{Explorer, Limits, generate};
-use seedfast_sim::images::CrashModel;
+use seedfast_crash_images::CrashModel;
 use std::time::Instant;
 
 fn cpu_nanos() -> u64 {

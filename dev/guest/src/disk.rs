@@ -1,11 +1,11 @@
 //! Disks with a volatile cache, and the power that they share.
 //!
-//! What a disk holds after a cut is drawn by [`seedfast_sim::images`], the code that draws the crash images of the
-//! simulator: each sector independently has its durable value, or any value that was written since.
+//! What a disk holds after a cut is drawn by [`seedfast_crash_images`], the code that draws the crash images of the
+//! journal's tests: each sector independently has its durable value, or any value that was written since.
 
 use crate::{GuestResult, GuestStop};
+use seedfast_crash_images::{CrashModel, Image, Medium, Space};
 use seedfast_sim::draw::KeyedDraws;
-use seedfast_sim::images::{CrashModel, Image, Medium, Space};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard};
 

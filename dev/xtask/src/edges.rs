@@ -83,13 +83,14 @@ const OTHERS: &[(&str, &str)] = &[
     ("seedfast", "stamp new replay scenarios init linux containers campaign harness sim core typed boundary"),
     // A newcomer builds it first, and must not wait for any of our libraries.
     ("new", ""),
-    ("components", "stamp scenarios campaign runtime-sim sim kv core"),
+    ("components", "stamp crash-images scenarios campaign runtime-sim sim kv core"),
     ("conformance", "core"),
+    ("crash-images", "sim boundary"),
     ("testkit", "core"),
     // It tests real processes of the server with the server's client, and the simulator's operations and checker.
     ("torture", "scenarios server kv core"),
     // Its disks lose data by the simulator's crash model, and it compares what recovery finds with campaigns.
-    ("guest", "torture scenarios server sim kv core"),
+    ("guest", "torture crash-images scenarios server sim kv core"),
     ("xtask", "torture guest server kv core"),
 ];
 

@@ -12,9 +12,9 @@ use crate::explore::{Explorer, Limits, check_reserve, generate, model_name};
 use seedfast_core::Geometry;
 use seedfast_core::journal::Layout;
 use seedfast_core::random::mix;
+use seedfast_crash_images::CrashModel;
 use seedfast_kv::shipped::{self, SMALLEST};
 use seedfast_sim::Violation;
-use seedfast_sim::images::CrashModel;
 
 /// The models to choose from. The NVM model `Relaxed8` is listed twice, because most devices of replicas are disks,
 /// which whole clusters test well.

@@ -19,7 +19,7 @@
 
 use super::explorer::{Crash, CrashViolation, Explorer, Limits};
 use super::sequence::{Sequence, Shape, Words};
-use seedfast_sim::images::Choice;
+use seedfast_crash_images::Choice;
 use std::fmt;
 use std::str::FromStr;
 

@@ -11,8 +11,8 @@ use super::quick::{Quick, identity};
 use super::sequence::{CAPACITY, Op, Sequence, Shape};
 use super::tally::ExplorerTally;
 use seedfast_core::journal::format;
+use seedfast_crash_images::{Choice, Image, ImageSelection, Medium, Space, VisitedImages};
 use seedfast_sim::draw::KeyedDraws;
-use seedfast_sim::images::{Choice, Image, ImageSelection, Medium, Space, VisitedImages};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// More bursts than any explored journal needs to become idle.

@@ -1,8 +1,8 @@
 //! Random sequences generated from a seed, and a fixed list of named sequences.
 
 use super::sequence::{AppendKind, Op, Sequence, Shape};
+use seedfast_crash_images::CrashModel;
 use seedfast_sim::draw::KeyedDraws;
-use seedfast_sim::images::CrashModel;
 
 /// Purposes of random draws. Each purpose has its own independent stream.
 const SHAPE: u64 = 0;

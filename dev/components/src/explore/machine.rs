@@ -9,8 +9,8 @@
 use seedfast_core::nvm::{DirtyLines, Lowering, Micro};
 use seedfast_core::storage::Chain;
 use seedfast_core::{Buffer, Completion, Durability, Failure, OperationId, Range, Step};
+use seedfast_crash_images::{CrashModel, Medium};
 use seedfast_sim::draw::KeyedDraws;
-use seedfast_sim::images::{CrashModel, Medium};
 
 /// The effect of one step.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use seedfast_core::journal::{
 use seedfast_core::{
     ClusterId, Completion, DeviceId, Failure, GroupId, Incarnation, NodeId, Outbox, Pool, Range, Step,
 };
-use seedfast_sim::images::{hash, hash_word};
+use seedfast_crash_images::{hash, hash_word};
 
 /// Maximum number of operations in progress.
 pub(super) const QUEUE_DEPTH: u32 = 8;

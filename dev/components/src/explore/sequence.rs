@@ -3,7 +3,7 @@
 
 use seedfast_core::Geometry;
 use seedfast_core::journal::Options;
-use seedfast_sim::images::CrashModel;
+use seedfast_crash_images::CrashModel;
 use std::fmt;
 use std::str::FromStr;
 

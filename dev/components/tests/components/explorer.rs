@@ -8,7 +8,7 @@ use seedfast_components::explore::strike::Strike;
 use seedfast_components::explore::{
     Crash, CrashCase, CrashViolation, Explorer, ExplorerTally, Limits, shrink,
 };
-use seedfast_sim::images::{Choice, CrashModel};
+use seedfast_crash_images::{Choice, CrashModel};
 
 const MODELS: [CrashModel; 4] =
     [CrashModel::Relaxed8, CrashModel::Px86, CrashModel::Eadr, CrashModel::Sectors];

@@ -1,7 +1,7 @@
 //! The program `seedfast-components` as a process.
 
 use seedfast_components::explore::{CrashCase, generate};
-use seedfast_sim::images::CrashModel;
+use seedfast_crash_images::CrashModel;
 use seedfast_testkit::fixtures::releases;
 use seedfast_testkit::pins::assert_replay_pinned;
 use std::fs;

@@ -267,6 +267,7 @@ fn core_and_sim_use_no_clock_thread_random_map_or_float() {
                 "crates/runtime/src/",
                 "core/src/",
                 "crates/protocol-core/src/log/",
+                "dev/crash-images/src/",
                 "sim/src/",
             ]
             .iter()

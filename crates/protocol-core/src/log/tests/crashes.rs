@@ -2,8 +2,8 @@
 
 use super::{DISK, LogDriver, NVM, StoredValues, formatted, recover, start};
 use seedfast_boundary::Geometry;
+use seedfast_crash_images::{Image, ImageSelection, Medium, Space, WHOLE};
 use seedfast_sim::draw::KeyedDraws;
-use seedfast_sim::images::{Image, ImageSelection, Medium, Space, WHOLE};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 

@@ -12,8 +12,8 @@ use seedfast_boundary::{
     ClusterId, Completion, DeviceId, Failure, Geometry, Incarnation, Input, Media, NodeId, Outbox, Output,
     Pool, Range, Start, Step,
 };
+use seedfast_crash_images::{CrashModel, Medium};
 use seedfast_runtime::blocking::BlockingDevice;
-use seedfast_sim::images::{CrashModel, Medium};
 
 const CLUSTER: ClusterId = ClusterId(7);
 const NODE: NodeId = NodeId(1);

@@ -22,7 +22,7 @@ use seedfast_components::explore::case::FORMAT;
 use seedfast_components::explore::{
     CrashCase, Explorer, ExplorerTally, Limits, Sequence, generate, model_name, shrink,
 };
-use seedfast_sim::images::CrashModel;
+use seedfast_crash_images::CrashModel;
 use seedfast_sim::sorting::SharedSort;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;

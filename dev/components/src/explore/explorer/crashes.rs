@@ -3,7 +3,7 @@
 use super::{ALL, CRASHES, Crash, DRAWN, Explorer, IMAGES, NestingLevel, POWER, WORK, draw_image};
 use crate::explore::ledger::{BrokenRule, Rule, wrong};
 use crate::explore::sequence::AppendKind;
-use seedfast_sim::images::ImageSelection;
+use seedfast_crash_images::ImageSelection;
 use std::ops::ControlFlow;
 
 impl Explorer {

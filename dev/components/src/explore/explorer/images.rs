@@ -4,7 +4,7 @@ use super::{ALIKE, Crash, Explorer, NestingLevel, ONE_OF, panic_message};
 use crate::explore::ledger::{BrokenRule, Demand, RecoverySummary, Rule, wrong};
 use crate::explore::quick::Quick;
 use crate::explore::strike;
-use seedfast_sim::images::Image;
+use seedfast_crash_images::Image;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 impl Explorer {

@@ -2,7 +2,7 @@
 
 use super::hash::hash;
 use super::medium::UnitVersion;
-use crate::draw::KeyedDraws;
+use seedfast_sim::draw::KeyedDraws;
 use std::ops::ControlFlow;
 
 /// Maximum number of images in a space that is enumerated completely.

@@ -20,6 +20,7 @@
 //! [`WHOLE`], in Gray code order, so that each image differs from the one before in a single unit; otherwise it
 //! visits the sample that its documentation lists. Each image carries a 128-bit hash that is updated as units change.
 //! [`VisitedImages`] stores the hashes, so that an image that was visited before costs little.
+#![forbid(unsafe_code)]
 
 mod hash;
 mod medium;

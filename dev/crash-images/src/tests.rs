@@ -1,8 +1,8 @@
 //! Compares the generator with an enumerator that applies the models' definitions from scratch at every crash point.
 
 use super::*;
-use crate::draw::KeyedDraws;
 use seedfast_boundary::Range;
+use seedfast_sim::draw::KeyedDraws;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
