@@ -3,7 +3,8 @@
 use crate::draw::Branch;
 use crate::explanation::{Explanation, ExplanationRequest, SourceFrame};
 use crate::suite::SuiteTest;
-use crate::{Plan, RunOutput, RunRequest, TraceSink};
+use crate::{MachineReads, MachineRecord, Plan, RunOutput, RunRequest, TraceSink};
+use std::path::Path;
 
 /// Runs the plans of a scenario whose worlds cannot share a process, such as one of whole programs.
 pub trait PlanExecutor {
@@ -100,5 +101,21 @@ pub trait PlanExecutor {
     /// Returns the path on the real machine of one of those files.
     fn machine_path_of(&self, on_node: &str) -> String {
         on_node.to_owned()
+    }
+
+    /// Describes what a run has read, as it is on the real machine. Of a private file it keeps too little to confirm a guess.
+    fn describe_machine(&self, _reads: &MachineReads, _is_private: &dyn Fn(&Path) -> bool) -> MachineRecord {
+        MachineRecord::default()
+    }
+
+    /// Names what differs between this machine and the one of a record.
+    fn machine_differences(&self, _record: &MachineRecord) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Formats where the runs of the scenario with this name have spent their CPU time, if they are slow or `is_verbose`.
+    /// Returns `None` if none has run.
+    fn usage_note(&self, _scenario: &str, _is_verbose: bool) -> Option<String> {
+        None
     }
 }

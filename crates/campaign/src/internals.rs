@@ -1,8 +1,8 @@
 //! What the other crates need of private state. As methods, these would show on the types that users see.
 
-use crate::FailedStart;
 use crate::base::user_error::UserError;
-use seedfast_sim::Scenario;
+use crate::{FailedStart, Trial};
+use seedfast_sim::{Plan, Scenario};
 use std::time::Instant;
 
 /// Returns the sentence of an error without its next step.
@@ -18,6 +18,21 @@ pub fn set_deadline(deadline: Option<Instant>) {
 /// Calls `run` under a deadline. Returns `None` if that has passed, because a run may then have been cut short.
 pub fn before_deadline<T>(deadline: Option<Instant>, run: impl FnOnce() -> T) -> Option<T> {
     crate::run::executor::before(deadline, run)
+}
+
+/// Whether a signal has asked the command to stop.
+pub fn is_interrupted() -> bool {
+    crate::base::interrupt::received().is_some()
+}
+
+/// Returns the plan that the scenario draws for `seed`, or an error if it panics.
+pub fn drawn_plan(scenario: &dyn Scenario, seed: u64) -> Result<Plan, UserError> {
+    crate::run::execute::plan(scenario, seed)
+}
+
+/// Returns the same run as a case that lists the faults which its executor draws; `None` if it has none.
+pub fn with_listed_faults(scenario: &dyn Scenario, case: &Trial) -> Result<Option<Trial>, UserError> {
+    crate::shrink::drawn::listed(scenario, case)
 }
 
 /// Loads a cluster file, or returns the error with what is known of the start that has failed.

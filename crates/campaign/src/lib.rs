@@ -51,8 +51,10 @@ pub use testing::{Check, check};
 
 pub use base::encoding::{InvalidText, decode, decode_allowing_latin_1, decode_leniently, is_utf16};
 pub use base::exact_time::{TimeUnit, exact_down_to};
+pub use base::fix_verdict::FixVerdict;
 pub use base::memory::machine_memory;
 pub use base::old_program::with_old_program;
+pub use base::progress::Meter;
 pub use base::secrets::{
     SECRET_PLACEHOLDER, conceal_variable, is_secret_field, is_secret_header, is_secret_name, looks_generated,
     mask, mask_data,
@@ -60,31 +62,37 @@ pub use base::secrets::{
 pub use base::stack::STACK_BYTES;
 pub use base::status::{StatusEntry, pause_status};
 pub use base::user_error::FailedStart;
+pub use base::watchdog::guarded;
 pub use explain::faults::FaultWording;
 pub use explore::NumberedSchedules;
 pub use explore::census::{Census, CensusLevel};
 pub use explore::options::ExplorationBounds;
-pub use explore::requests::tally::*;
-pub use explore::requests::{
-    JudgedSchedule, RepeatedExploration, RequestSupport, RequestSurvey, TOO_LONG, install_request_support,
+pub use explore::requests::findings::{
+    FixCriteria, RepeatedFinding, RequestEvidence, ScheduleResults, StoredFinding,
 };
-pub use internals::{before_deadline, load_scenario_file, set_deadline, without_advice};
+pub use explore::requests::tally::*;
+pub use explore::requests::{RequestSupport, SURVEY_SHARE, SurveyOptions, install_request_support};
+pub use internals::{
+    before_deadline, drawn_plan, is_interrupted, load_scenario_file, set_deadline, with_listed_faults,
+    without_advice,
+};
 pub use run::events::matches_words;
 pub use run::execute::{execute, run};
 pub use run::extra_runs::extra_run;
 pub use run::failure_kind::{FailureKind, is_panic_kind, is_same_kind, panic_kind, without_folders};
 pub use run::known::{ITEM_MARK, KnownTally, TO_REVIEW, known_exit, review_items, short_id};
-pub use run::monitor::{ProgramUsage, ProgressPhase, ProgressPosition, RunMonitor, RunUsage, is_repetition};
+pub use run::monitor::{RunMonitor, is_repetition, run_subject};
 pub use run::pool::{PooledRun, RunPool, run_one};
 pub use run::template::template;
 pub use run::threads::WorkerThreads;
 pub use run::trial::Trial;
 pub use seedfast_harness::reporting::{add_note, clipped, mismatch_advice};
-pub use seedfast_worker::watchdog::stretched;
+pub use seedfast_worker::watchdog::{DIAGNOSIS_SLOWDOWN, stretched};
 pub use show::otlp::file::{export_error, print_summary, write_traces};
 pub use show::otlp::masking::mask_value;
 pub use show::recorded::{DescribedEvent, recorded_page};
 pub use store::legacy_plan::LegacyPlan;
+pub use store::other_failures::OtherFailures;
 pub use store::written_times::without_units;
 pub use testing::directed::{judge_directed, name_with_settings};
 pub use {

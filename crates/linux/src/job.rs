@@ -7,10 +7,12 @@
 
 pub(crate) mod causes;
 pub(crate) mod messages;
+mod position;
 mod requesting;
 mod sampler;
 mod scenario;
 pub(crate) mod sys_job;
+pub(crate) mod usage;
 mod watch;
 
 pub(crate) use requesting::{JobCleanup, StartedJob, end_outdated, prepare, run};

@@ -1,19 +1,18 @@
 //! Connects this crate to campaigns.
 
 use crate::explain::ProgramReports;
-use crate::faults::again::FindingSchedules;
-use crate::faults::{drawn, survey};
+use crate::faults::{drawn, fixes, regressions, selection};
 use seedfast_campaign::programs::install_program_views;
+use seedfast_campaign::text::Console;
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{
-    Census, NumberedSchedules, RepeatedExploration, RequestSupport, RequestSurvey, Trial,
-    install_request_support,
+    Census, FixCriteria, NumberedSchedules, RepeatedFinding, RequestEvidence, RequestSupport, StoredFinding,
+    SurveyOptions, Trial, install_request_support,
 };
 use seedfast_sim::draw::Branch;
-use seedfast_sim::{Outcome, RequestDeviation, Scenario, SuiteTest, World};
-use std::ops::ControlFlow;
+use seedfast_sim::{Outcome, Scenario, World};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 struct ProgramRequests;
 
@@ -26,25 +25,23 @@ pub fn install() {
 impl RequestSupport for ProgramRequests {
     fn survey(
         &self,
-        settings: &RequestSurvey,
-        tests: Vec<SuiteTest>,
-        progress: &mut dyn FnMut(u64, bool) -> ControlFlow<()>,
+        options: SurveyOptions,
+        console: &mut Console<'_>,
     ) -> Result<(Arc<dyn NumberedSchedules>, Census), UserError> {
-        let (space, census) = survey::run(settings, tests, progress)?;
-        Ok((Arc::new(space), census))
+        selection::survey_requests(options, console)
     }
 
-    fn explore_again(
+    fn check_fix(
         &self,
-        scenario: &'static dyn Scenario,
-        seed: u64,
-        former: &RequestDeviation,
-        tests: Vec<SuiteTest>,
-        jobs: usize,
-        watchdog: Duration,
-    ) -> Result<Option<Box<dyn RepeatedExploration>>, UserError> {
-        let schedules = FindingSchedules::prepare(scenario, seed, former, tests, jobs, watchdog)?;
-        Ok(schedules.map(|schedules| Box::new(schedules) as _))
+        finding: &StoredFinding<'_>,
+        fix: &FixCriteria<'_>,
+        console: &mut Console<'_>,
+    ) -> Result<RequestEvidence, UserError> {
+        fixes::check(finding, fix, console)
+    }
+
+    fn try_regression(&self, finding: &StoredFinding<'_>, kept: &str) -> Result<RepeatedFinding, UserError> {
+        regressions::repeat(finding, kept)
     }
 
     fn apply_controls(

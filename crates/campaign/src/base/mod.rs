@@ -4,6 +4,7 @@ pub mod duration;
 pub(crate) mod encoding;
 pub(crate) mod exact_time;
 pub mod files;
+pub(crate) mod fix_verdict;
 pub(crate) mod hint;
 pub mod identity;
 pub(crate) mod interrupt;

@@ -56,7 +56,7 @@ pub(crate) fn joined(step: Option<String>, run: Option<String>) -> Option<String
 }
 
 /// A step of a command that reports its progress.
-pub(crate) struct Meter {
+pub struct Meter {
     entry: StatusEntry,
     began: Instant,
     pace: LinePace,
@@ -66,7 +66,7 @@ pub(crate) struct Meter {
 
 impl Meter {
     /// Begins a step, which has this text until its first progress.
-    pub(crate) fn new(text: &str) -> Self {
+    pub fn new(text: &str) -> Self {
         Meter {
             entry: StatusEntry::step(text),
             began: Instant::now(),
@@ -81,7 +81,7 @@ impl Meter {
     }
 
     /// Shows any description of progress.
-    pub(crate) fn show_text(&mut self, text: String, console: &mut Console<'_>) {
+    pub fn show_text(&mut self, text: String, console: &mut Console<'_>) {
         self.update(text, None, console);
     }
 
@@ -99,7 +99,7 @@ impl Meter {
     }
 
     /// Ends the step.
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         self.entry.set(None);
     }
 }

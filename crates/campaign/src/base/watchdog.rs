@@ -11,7 +11,7 @@ pub(crate) use seedfast_worker::watchdog::{
 
 /// Runs `work` on a thread of its own, so that a turn that loops forever does not block the program. Returns `None` if
 /// it takes longer than `patience`, or if a campaign is interrupted.
-pub(crate) fn guarded<T: Send + 'static>(
+pub fn guarded<T: Send + 'static>(
     patience: Duration,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Option<T>, UserError> {

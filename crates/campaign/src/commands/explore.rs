@@ -4,18 +4,17 @@ use crate::base::files;
 use crate::base::text::Console;
 use crate::base::user_error::UserError;
 use crate::commands::run::{self, RunSettings, SeedBase};
+use crate::commands::state::SavedCampaign;
 use crate::explore::NumberedSchedules;
 use crate::explore::census;
-use crate::explore::options::ExploreArgs;
+use crate::explore::options::{ExplorationBounds, ExploreArgs};
+use crate::explore::requests::{SURVEY_SHARE, SurveyOptions, require_request_support};
 use crate::explore::space::ScheduleSpace;
 use crate::store::regression_directories::RegressionDirectories;
 use crate::store::scenarios;
-use seedfast_sim::Scenario;
+use seedfast_sim::{Plan, Scenario};
 use std::sync::Arc;
 use std::time::Instant;
-
-/// The runs of tests without faults take at most one part in this number of the time of `--for`.
-pub(super) const SURVEY_SHARE: u32 = 2;
 
 /// Explores a scenario and returns the exit code and the number of schedules.
 pub(crate) fn explore(
@@ -35,7 +34,8 @@ pub(crate) fn explore(
     let began = Instant::now();
     let is_of_requests = bounds.is_of_requests();
     let (space, census): (Arc<dyn NumberedSchedules>, _) = match is_of_requests {
-        true => super::survey::survey_requests(scenario, scope.plan.clone(), bounds, options, console)?,
+        true => require_request_support()?
+            .survey(survey_options(scenario, scope.plan.clone(), bounds, options)?, console)?,
         false => {
             let space = Arc::new(ScheduleSpace::new(scenario, scope, bounds));
             let census = census::count(&space, &options.campaign, console)?;
@@ -67,4 +67,26 @@ pub(crate) fn explore(
         explored: Some((space, census)),
     };
     Ok((run::conduct(&settings, &options.campaign, console)?, settings.campaign.span.end))
+}
+
+fn survey_options(
+    scenario: &'static dyn Scenario,
+    plan: Plan,
+    bounds: ExplorationBounds,
+    options: &ExploreArgs,
+) -> Result<SurveyOptions, UserError> {
+    let flags = &options.campaign;
+    // All shards, and a resumption, have to number the schedules of the same tests.
+    let saved = flags.out.as_deref().filter(|_| flags.resume).map(SavedCampaign::read).transpose()?.flatten();
+    Ok(SurveyOptions {
+        scenario,
+        plan,
+        bounds,
+        jobs: flags.jobs(),
+        watchdog: flags.watchdog,
+        is_shared: flags.shard.is_some(),
+        has_window: options.from.is_some() || options.until.is_some(),
+        limit: flags.limit.filter(|_| flags.shard.is_none() && !flags.resume),
+        saved: saved.and_then(|saved| saved.explored?.requests),
+    })
 }

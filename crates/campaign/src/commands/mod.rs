@@ -14,5 +14,3 @@ pub mod replay;
 pub(crate) mod run;
 pub(crate) mod shrink;
 mod state;
-mod survey;
-mod trigger;

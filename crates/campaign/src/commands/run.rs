@@ -28,7 +28,6 @@ use crate::report;
 use crate::report::conclusion::{Conclusion, Interruption};
 use crate::report::json;
 use crate::report::warning_class::Strictness;
-use crate::run::monitor;
 use crate::store::bundle::{Bundle, schedule_stem};
 use crate::store::regression_directories::RegressionDirectories;
 use crate::store::scenarios;
@@ -269,9 +268,9 @@ pub(crate) fn conduct(
 
 fn note_usage(campaign: &Campaign, is_verbose: bool, console: &mut Console<'_>) {
     for scenario in &campaign.scenarios {
-        let usage = monitor::usages().get(scenario.name()).cloned();
-        if let Some(usage) = usage {
-            console.note(&report::usage::note(scenario.name(), &usage, is_verbose));
+        let note = scenario.executor().and_then(|executor| executor.usage_note(scenario.name(), is_verbose));
+        if let Some(note) = note {
+            console.note(&note);
         }
     }
 }

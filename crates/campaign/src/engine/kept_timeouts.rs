@@ -3,33 +3,25 @@
 
 use super::regressions::{RegressionFailure, RegressionResult};
 use crate::base::user_error::UserError;
-use crate::explore::requests::JudgedSchedule;
 use crate::run::events;
 use crate::run::failure_kind::FailureKind;
-use crate::run::known::{ITEM_MARK, KnownTally, review_items};
+use crate::run::trial::Trial;
 use crate::store::other_failures::save_failure;
-use seedfast_sim::{NO_TIMEOUT, Scenario};
+use seedfast_sim::Scenario;
 use std::path::Path;
 use std::slice;
 use std::time::Duration;
 
-/// Returns the kind that was `kept`, if it is a missing timeout that a run has again and that is not known.
-pub(super) fn recurred(kept: &str, run: &JudgedSchedule, known: &KnownTally) -> Option<FailureKind> {
-    let (suite, _) = kept.split_once(&format!(" ({NO_TIMEOUT})"))?;
-    review_items(&run.outcome.evidence)
-        .any(|(item, _)| item.name.split(ITEM_MARK).next() == Some(kept) && known.reason(&item).is_none())
-        .then(|| FailureKind::named(suite, kept))
-}
-
-/// Repeats such a run without the judge that has made its failure an item, and writes its bundle.
+/// Repeats a run with a missing timeout without the judge that has made its failure an item, and writes its bundle.
 pub(super) fn confirm(
     scenario: &'static dyn Scenario,
     kind: FailureKind,
-    run: &JudgedSchedule,
+    trial: &Trial,
+    trace_hash: u128,
     path: &Path,
     watchdog: Duration,
 ) -> Result<RegressionResult, UserError> {
-    let bundle = save_failure(scenario, &kind, slice::from_ref(&run.trial), path, watchdog)?;
+    let bundle = save_failure(scenario, &kind, slice::from_ref(trial), path, watchdog)?;
     let Some(verdict) = bundle.and_then(|bundle| bundle.verdict) else {
         return Ok(RegressionResult::Stale {
             why: "its replay has not shown the missing timeout".to_owned(),
@@ -39,7 +31,7 @@ pub(super) fn confirm(
         kind: kind.name,
         invariant: kind.invariant,
         what: verdict.what.unwrap_or_default(),
-        repeats: verdict.trace_hash == events::hash(run.outcome.trace_hash),
+        repeats: verdict.trace_hash == events::hash(trace_hash),
         unconfirmed: None,
         bundle: Some(path.to_owned()),
     }))

@@ -5,10 +5,11 @@ use crate::base::status::StatusEntry;
 use crate::base::user_error::UserError;
 use crate::engine::campaign::{Campaign, CampaignError, CampaignProgress, CampaignState};
 use crate::engine::kept_timeouts;
-use crate::explore::requests::{JudgedSchedule, pool_with_controls, require_request_support};
+use crate::explore::requests::findings::{RepeatedFinding, StoredFinding};
+use crate::explore::requests::{pool_with_controls, require_request_support};
 use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
-use crate::run::known::{KnownTally, known_exit, short_id};
+use crate::run::known::{KnownTally, short_id};
 use crate::run::pool::RunPool;
 use crate::run::relatives::{FailureRelatives, is_still_drawn};
 use crate::run::trial::Trial;
@@ -19,7 +20,7 @@ use crate::store::other_failures::{RepeatedFailure, repeat_failure, write_bundle
 use crate::store::regression::{Regression, RegressionSearch};
 use crate::store::regression_directories::RegressionDirectories;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{FAULT_AT_REQUEST, Outcome, PlanKey, RequestDeviation, Scenario, SuiteTest, Violation};
+use seedfast_sim::{Outcome, RequestDeviation, Scenario, Violation};
 use serde::{Deserialize, Serialize};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -285,7 +286,7 @@ impl Campaign {
         Ok(RegressionResult::with_known(seen))
     }
 
-    /// Tries the fault of a finding at each request of its test that has the same shape, or at all if none has.
+    /// Tries a regression whose fault is at a request.
     fn try_requests(
         &self,
         scenario: &'static dyn Scenario,
@@ -294,54 +295,25 @@ impl Campaign {
         deviation: &RequestDeviation,
         bundle: &Path,
     ) -> Result<RegressionResult, UserError> {
-        let tests = SuiteTest::selected_by(&stored.plan);
-        // Any finding fails it, so it takes the kinds that `explore` reports today, and that known lines have.
-        let mut deviation = deviation.clone();
-        deviation.label.set_lasting("", "");
-        deviation.label.groups_exits = true;
-        let again = require_request_support()?.explore_again(
+        let finding = StoredFinding {
             scenario,
-            stored.seed,
-            &deviation,
-            tests,
-            self.jobs,
-            self.watchdog,
-        )?;
-        let Some(again) = again.filter(|again| again.nearest() > 0 && !again.lacks_own_test(&stored.plan))
-        else {
-            let why =
-                "its test no longer exists, does not pass without faults, or sends no request".to_owned();
-            return Ok(RegressionResult::Stale { why });
+            seed: stored.seed,
+            plan: &stored.plan,
+            deviation,
+            jobs: self.jobs,
+            watchdog: self.watchdog,
         };
-        let known = KnownTally::of(scenario);
-        let mut seen = Vec::new();
-        let mut failed = None;
-        let lacks_repeats = stored.plan.has(&PlanKey::TestRepeats) && !again.checks_recovery();
-        let mut doubt = lacks_repeats.then(|| "its test no longer passes twice".to_owned());
-        again.run(again.nearest(), &mut |run| {
-            if let Some(item) = &run.remainder {
-                doubt = Some(format!("its result is to review: {item}"));
+        match require_request_support()?.try_regression(&finding, kept)? {
+            RepeatedFinding::Absent(seen) => Ok(RegressionResult::with_known(seen)),
+            RepeatedFinding::Stale(why) => Ok(RegressionResult::Stale { why }),
+            RepeatedFinding::Failed(kind, run) => {
+                let (trial, outcome) = *run;
+                if kind.is_in(&outcome) {
+                    self.confirm(scenario, &trial, &kind, outcome, bundle).map(RegressionResult::Failed)
+                } else {
+                    kept_timeouts::confirm(scenario, kind, &trial, outcome.trace_hash, bundle, self.watchdog)
+                }
             }
-            let kinds = kinds_at_request(scenario, &run);
-            let new =
-                known.first_new(&kinds).cloned().or_else(|| kept_timeouts::recurred(kept, &run, &known));
-            failed = new.map(|kind| (kind, run));
-            seen.extend(kinds.into_iter().map(|kind| kind.name));
-            if failed.is_some() || interrupt::received().is_some() {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            }
-        })?;
-        match failed {
-            Some((kind, run)) if !kind.is_in(&run.outcome) => {
-                kept_timeouts::confirm(scenario, kind, &run, bundle, self.watchdog)
-            }
-            Some((kind, run)) => {
-                self.confirm(scenario, &run.trial, &kind, run.outcome, bundle).map(RegressionResult::Failed)
-            }
-            None => Ok(doubt
-                .map_or_else(|| RegressionResult::with_known(seen), |why| RegressionResult::Stale { why })),
         }
     }
 
@@ -370,18 +342,6 @@ impl Campaign {
         let bundle = Some(path.to_owned());
         Ok(RegressionFailure { kind: kind.name.clone(), invariant, what, repeats, unconfirmed, bundle })
     }
-}
-
-/// Returns the kinds of a schedule as `explore` reports them: an exit that is known by its request is not grouped.
-fn kinds_at_request(scenario: &dyn Scenario, run: &JudgedSchedule) -> Vec<FailureKind> {
-    let deviation = RequestDeviation::of_plan(&run.trial.plan);
-    let kinds = run.outcome.failures.iter().map(|failure| {
-        let identity = &failure.identity;
-        let cause = deviation.as_ref().filter(|_| identity.rule == FAULT_AT_REQUEST);
-        let known = cause.and_then(|cause| known_exit(scenario, &identity.invariant, cause));
-        known.unwrap_or_else(|| FailureKind::of_identity(identity))
-    });
-    kinds.collect()
 }
 
 /// Whether the error of a run arose before it began. Any later one may be the bug itself.

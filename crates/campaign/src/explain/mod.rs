@@ -18,7 +18,6 @@ pub(crate) mod cut;
 pub(crate) mod debugger;
 pub(crate) mod faults;
 pub(crate) mod inputs;
-pub(crate) mod node_files;
 pub(crate) mod operations;
 pub(crate) mod pcap;
 pub mod programs;
@@ -35,7 +34,7 @@ use seedfast_sim::{RunRequest, Scenario, TraceSink, World};
 use std::time::Duration;
 
 /// Runs the diagnostic replay. Returns `None` for a scenario whose trace contains all that there is to report.
-pub(crate) fn explain(
+pub fn explain(
     scenario: &dyn Scenario,
     request: ExplanationRequest<'_>,
     trace: &mut dyn TraceSink,

@@ -1,18 +1,26 @@
-//! What reports, pages and `why` ask about the [`Explanation`] of a run of programs.
+//! What reports, pages and commands ask about a run of programs and its [`Explanation`].
 //!
 //! The crate `seedfast-requests` answers. It lies above this one, so that a protocol does not compile it, and a cluster
 //! of programs installs it.
 
 pub use super::faults::FailureClue;
 pub use super::operations::{PlottedOperation, PlottedResult};
-pub use super::{HEADING_LINES, at_most, seconds, section};
+pub use super::{HEADING_LINES, at_most, explain, seconds, section};
 
 use crate::base::duration::time;
+use crate::base::user_error::UserError;
+use crate::options::ReplayArgs;
+use crate::run::trial::Trial;
 use seedfast_sim::explanation::{Explanation, ProgramAction, ProgramSnapshot, TrafficEvent};
-use seedfast_sim::{FailureRecord, Nanos};
+use seedfast_sim::{FailureRecord, Nanos, Outcome, Scenario};
+use std::path::Path;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 static VIEWS: OnceLock<&'static dyn ProgramViews> = OnceLock::new();
+
+/// Copies the files of the run that had this outcome, and returns the lines that report it.
+pub type FileCopier<'a> = Box<dyn FnOnce(&Trial, &Outcome) -> Result<String, UserError> + 'a>;
 
 /// The views of what the programs of a run did.
 pub trait ProgramViews: Sync {
@@ -33,6 +41,22 @@ pub trait ProgramViews: Sync {
 
     /// Encodes traffic in the format of libpcap.
     fn packet_capture(&self, traffic: &[TrafficEvent]) -> Vec<u8>;
+
+    /// Checks the options of `replay --files`, before any time is spent on the run.
+    fn plan_file_copy<'a>(
+        &self,
+        scenario: &'static dyn Scenario,
+        options: &'a ReplayArgs,
+        destination: &'a Path,
+    ) -> Result<FileCopier<'a>, UserError>;
+
+    /// Returns a place of the switches of a case at which no run preempts a thread any more.
+    fn lost_switch(
+        &self,
+        scenario: &'static dyn Scenario,
+        case: &Trial,
+        watchdog: Duration,
+    ) -> Result<Option<String>, UserError>;
 }
 
 /// The few requests, files and lines of a run that explain a failure.
@@ -77,4 +101,24 @@ pub fn install_program_views(views: &'static dyn ProgramViews) {
 /// Returns the views, for a caller that has an [`Explanation`].
 pub(crate) fn program_views() -> &'static dyn ProgramViews {
     *VIEWS.get().expect("only a cluster explains its runs, and each installs the views when it is created")
+}
+
+/// Returns the views, if the scenario is a cluster of programs.
+pub(crate) fn views_of(scenario: &dyn Scenario) -> Option<&'static dyn ProgramViews> {
+    scenario.executor().and(VIEWS.get().copied())
+}
+
+/// Returns the copy that `replay --files` asks for, if any.
+pub(crate) fn planned_file_copy<'a>(
+    scenario: &'static dyn Scenario,
+    options: &'a ReplayArgs,
+) -> Result<Option<FileCopier<'a>>, UserError> {
+    let Some(destination) = &options.files else { return Ok(None) };
+    let Some(views) = views_of(scenario) else {
+        let name = scenario.name();
+        return Err(UserError::new(format!(
+            "--files: `{name}` is no cluster of programs, and has no files; --at prints its state"
+        )));
+    };
+    views.plan_file_copy(scenario, options, destination).map(Some)
 }

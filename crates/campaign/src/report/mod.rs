@@ -22,7 +22,6 @@ mod rules;
 mod summary;
 pub(crate) mod time_scale;
 mod untested;
-pub(crate) mod usage;
 pub(crate) mod warning_class;
 
 use crate::base::duration::human;

@@ -2,10 +2,9 @@
 //!
 //! An executor runs a plan on the thread that calls it, so the requests are local to that thread.
 
-use seedfast_sim::{PlanExecutor, Scenario};
-use serde::{Deserialize, Serialize};
+use seedfast_sim::{MachineReads, PlanExecutor, Scenario};
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
@@ -14,19 +13,6 @@ pub const EXHAUSTED: &str = "out of resources: ";
 
 /// Number of slow runs whose busiest nodes are kept.
 const SLOW_RUNS: usize = crate::run::pool::MOST_JOBS as usize;
-
-/// What a run has read of the machine, by the paths on a node.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct MachineReads {
-    /// The files that it opened.
-    pub contents: BTreeSet<String>,
-    /// The directories that it listed.
-    pub listings: BTreeSet<String>,
-    /// The names that it looked up, including those that do not exist.
-    pub entries: BTreeSet<String>,
-    /// The copies on its nodes that it read, by the paths of their originals in the cluster file.
-    pub sources: BTreeSet<String>,
-}
 
 /// The address of an executor, and a seed.
 type RunKey = (usize, u64);

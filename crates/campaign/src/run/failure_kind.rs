@@ -76,7 +76,8 @@ fn records(outcome: &Outcome) -> Cow<'_, [FailureRecord]> {
 }
 
 impl FailureKind {
-    pub(crate) fn named(invariant: &str, name: &str) -> Self {
+    /// Returns the kind of an invariant that has this name.
+    pub fn named(invariant: &str, name: &str) -> Self {
         FailureKind { invariant: invariant.to_owned(), name: name.to_owned(), coarse: None }
     }
 
@@ -161,7 +162,7 @@ impl FailureKind {
     }
 
     /// Whether any failure of a run is of this kind.
-    pub(crate) fn is_in(&self, outcome: &Outcome) -> bool {
+    pub fn is_in(&self, outcome: &Outcome) -> bool {
         records(outcome).iter().any(|record| self.includes(record))
     }
 

@@ -110,7 +110,8 @@ impl KnownTally {
         self.entries.iter().find(|entry| entry.matches(kind)).map(|entry| entry.reason.as_str())
     }
 
-    pub(crate) fn first_new<'a>(&self, kinds: &'a [FailureKind]) -> Option<&'a FailureKind> {
+    /// Returns the first of these kinds that is not known.
+    pub fn first_new<'a>(&self, kinds: &'a [FailureKind]) -> Option<&'a FailureKind> {
         kinds.iter().find(|kind| self.reason(kind).is_none())
     }
 

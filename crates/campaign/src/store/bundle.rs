@@ -19,15 +19,13 @@ use crate::base::identity::BuildIdentity;
 use crate::base::old_program;
 use crate::base::secrets;
 use crate::base::user_error::UserError;
-use crate::run::executor::MachineReads;
 use crate::run::failure_kind::{self, FailureKind};
-use crate::store::machine::MachineRecord;
 use crate::store::recorded::RecordedEvents;
 use crate::store::scenario_files;
 use crate::store::written_plan::{self, WrittenPlan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::CollectTree;
-use seedfast_sim::{FailureIdentity, FailureRecord, Outcome, Plan, Scenario};
+use seedfast_sim::{FailureIdentity, FailureRecord, MachineReads, Outcome, Plan, Scenario};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -240,7 +238,8 @@ impl Bundle {
                 *inputs = ScenarioInputs { code, ..source.inputs(Some(&reads.sources)) };
                 source.keep_local_copies(inputs, Some(&reads.sources));
             }
-            inputs.machine = Some(MachineRecord::of(executor, reads, source));
+            let is_private = |path: &Path| source.is_some_and(|source| source.is_private_place(path));
+            inputs.machine = Some(executor.describe_machine(reads, &is_private));
         }
         self
     }

@@ -1,9 +1,8 @@
 //! What the runs of a scenario depend on beside the build: the files that describe it, executables and libraries.
 
-use crate::store::machine::MachineRecord;
 use crate::store::scenario_files;
 use seedfast_sim::sorting::CollectTree;
-use seedfast_sim::{Scenario, hash_in_pieces};
+use seedfast_sim::{MachineRecord, Scenario, hash_in_pieces};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -107,7 +106,7 @@ impl ScenarioInputs {
         here.add_code(scenario, self.code.keys().cloned());
         let mut lines = differences(&self.hashes(), &here.hashes());
         if let (Some(machine), Some(executor)) = (&self.machine, scenario.executor()) {
-            let mut further = machine.differences(executor);
+            let mut further = executor.machine_differences(machine);
             further.retain(|line| !lines.contains(line));
             lines.extend(further);
         }
@@ -136,7 +135,7 @@ pub fn hash(bytes: &[u8]) -> String {
 }
 
 /// Hashes a file once in a process, because every failing seed needs the hashes of tens of megabytes.
-pub(crate) fn hash_of_file(path: &Path) -> Option<String> {
+pub fn hash_of_file(path: &Path) -> Option<String> {
     static HASHES: Mutex<BTreeMap<PathBuf, Option<String>>> = Mutex::new(BTreeMap::new());
     let read = || {
         let mut file = path.is_file().then(|| File::open(path))?.ok()?;

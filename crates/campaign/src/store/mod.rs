@@ -76,7 +76,6 @@ mod excused_panics;
 pub(crate) mod inputs;
 pub(crate) mod legacy_plan;
 mod local_copies;
-pub(crate) mod machine;
 pub(crate) mod origin;
 pub(crate) mod other_failures;
 pub(crate) mod rate;

@@ -21,7 +21,7 @@ const MOST_CANDIDATES: usize = 4;
 
 /// The new kinds in the order in which they were met, each with runs that may show it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct OtherFailures {
+pub struct OtherFailures {
     known: KnownTally,
     pub(crate) met: Vec<(FailureKind, Vec<Trial>)>,
 }
@@ -47,12 +47,13 @@ impl SavedFailure {
 }
 
 impl OtherFailures {
-    pub(crate) fn new(scenario: &dyn Scenario) -> Self {
+    /// Creates an empty list, which ignores the known failures of the scenario.
+    pub fn new(scenario: &dyn Scenario) -> Self {
         OtherFailures { known: KnownTally::of(scenario), met: Vec::new() }
     }
 
     /// Adds the kinds of a run, except for the command's `own` and the known ones. Returns whether there is any.
-    pub(crate) fn add(&mut self, own: &FailureKind, kinds: &[FailureKind], candidate: &Trial) -> bool {
+    pub fn add(&mut self, own: &FailureKind, kinds: &[FailureKind], candidate: &Trial) -> bool {
         let new = Vec::from_iter(
             kinds.iter().filter(|kind| !own.covers(kind) && self.known.reason(kind).is_none()),
         );

@@ -7,7 +7,7 @@
 use crate::base::parameters;
 pub use crate::base::parameters::scenario_words;
 use crate::base::user_error::UserError;
-pub use crate::store::inputs::{SECRET_DIGITS, ScenarioInputs, hash, is_same_hash};
+pub use crate::store::inputs::{SECRET_DIGITS, ScenarioInputs, hash, hash_of_file, is_same_hash};
 use seedfast_sim::Scenario;
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -4,7 +4,7 @@ use crate::kernel::settings::StartMode;
 use crate::kernel::settings::switches::CountingLoop;
 use crate::platform::function::sys_coverage::CoverageCounts;
 use seedfast_campaign::CoreFiles;
-use seedfast_campaign::executor::MachineReads;
+use seedfast_sim::MachineReads;
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::explanation::{Explanation, FileCopyRequest, SourceFrame, StopPoint};

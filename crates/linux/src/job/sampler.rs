@@ -1,9 +1,11 @@
 //! Samples which node of a job is running, for the progress and for the note on CPU time.
 
 use super::messages::JobRequest;
+use super::position::{ProgressPhase, ProgressPosition, describe};
 use super::scenario::JobScenario;
+use super::usage;
 use crate::platform::sys_status::JobStatus;
-use seedfast_campaign::{ProgressPhase, ProgressPosition, RunMonitor, executor};
+use seedfast_campaign::{RunMonitor, executor};
 use std::time::{Duration, Instant};
 
 /// A longer gap between samples means that the process was suspended.
@@ -35,7 +37,7 @@ impl<'a> RunSampler<'a> {
         request: Option<&'a JobRequest>,
     ) -> Self {
         let monitor = RunMonitor::new(scenario.name());
-        monitor.charge(&mut |usage| usage.runs += u64::from(request.is_some()));
+        usage::charge(scenario.name(), |usage| usage.runs += u64::from(request.is_some()));
         let unused = |(program, is_server)| NodeUsage { program, is_server, time: Duration::ZERO, starts: 0 };
         RunSampler {
             scenario,
@@ -68,7 +70,7 @@ impl<'a> RunSampler<'a> {
         let running = self.status.running_node();
         let gauges = &self.status.gauges;
         let boots = gauges.boots.take();
-        self.monitor.charge(&mut |usage| {
+        usage::charge(self.scenario.name(), |usage| {
             usage.boots += boots;
             usage.time += time;
             if is_booting {
@@ -95,13 +97,13 @@ impl<'a> RunSampler<'a> {
         if let Some(((name, _), request)) = busiest.zip(self.request) {
             executor::report_busiest(self.scenario, request.seed, name);
         }
-        self.monitor.show(&ProgressPosition {
+        self.monitor.show(describe(&ProgressPosition {
             plan: self.request.map(|request| &request.plan),
             is_diagnostic: self.request.is_some_and(|request| request.diagnosis.is_some()),
             phase: self.phase(),
             simulated: self.status.gauges.time().0,
             busiest,
-        });
+        }));
     }
 }
 

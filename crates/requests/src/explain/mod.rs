@@ -1,16 +1,24 @@
 //! Explains a run to the author of its programs: [`story`] selects what they did, [`actions`] lists all of it, [`threads`]
-//! shows where they wait, and [`pcap`] exports their traffic.
+//! shows where they wait, [`pcap`] exports their traffic, and [`node_files`] copies their files. [`switches`] compares the
+//! places of their thread switches after an edit.
 
 mod actions;
+mod node_files;
 mod pcap;
 mod story;
+mod switches;
 mod threads;
 
+use seedfast_campaign::Trial;
+use seedfast_campaign::options::ReplayArgs;
 use seedfast_campaign::programs::{
-    HEADING_LINES, PlottedOperation, ProgramStory, ProgramViews, at_most, seconds, section,
+    FileCopier, HEADING_LINES, PlottedOperation, ProgramStory, ProgramViews, at_most, seconds, section,
 };
-use seedfast_sim::FailureRecord;
+use seedfast_campaign::user_error::UserError;
 use seedfast_sim::explanation::{Explanation, ProgramAction, ProgramSnapshot, TrafficEvent};
+use seedfast_sim::{FailureRecord, Scenario};
+use std::path::Path;
+use std::time::Duration;
 
 /// Maximum number of lines for the causes that were recognised.
 const CAUSE_LINES: usize = 9;
@@ -44,6 +52,25 @@ impl ProgramViews for ProgramReports {
 
     fn packet_capture(&self, traffic: &[TrafficEvent]) -> Vec<u8> {
         pcap::encode(traffic)
+    }
+
+    fn plan_file_copy<'a>(
+        &self,
+        scenario: &'static dyn Scenario,
+        options: &'a ReplayArgs,
+        destination: &'a Path,
+    ) -> Result<FileCopier<'a>, UserError> {
+        let copy = node_files::PlannedCopy::of(scenario, options, destination)?;
+        Ok(Box::new(move |case, outcome| copy.write(case, outcome)))
+    }
+
+    fn lost_switch(
+        &self,
+        scenario: &'static dyn Scenario,
+        case: &Trial,
+        watchdog: Duration,
+    ) -> Result<Option<String>, UserError> {
+        switches::lost_place(scenario, case, watchdog)
     }
 }
 

@@ -5,15 +5,15 @@
 
 use super::RequestSpace;
 use super::blame::{has_failed_in, has_shape, symptom};
-use super::survey;
+use super::survey::{self, RequestSurvey};
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{
-    ExplorationBounds, JudgedSchedule, KnownTally, NumberedSchedules, RepeatedExploration, RequestCensus,
-    RequestSurvey, RunPool, Trial, execute, review_items, test_name,
+    ExplorationBounds, KnownTally, NumberedSchedules, RequestCensus, RequestTally, RunPool, Trial, execute,
+    review_items, test_name,
 };
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{
-    NoTrace, Plan, PlanKey, RequestDeviation, RequestFault, Scenario, SuiteTest, TestEnding, World,
+    NoTrace, Outcome, Plan, PlanKey, RequestDeviation, RequestFault, Scenario, SuiteTest, TestEnding, World,
 };
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -22,8 +22,20 @@ use std::time::Duration;
 /// A schedule with its controls takes at most as long as this number of runs.
 const RUNS_OF_SCHEDULE: u32 = 20;
 
+/// A schedule that was run and judged.
+pub(super) struct JudgedSchedule {
+    /// Its seed and its plan.
+    pub(super) trial: Trial,
+    /// The outcome of its run.
+    pub(super) outcome: Outcome,
+    /// Its verdict.
+    pub(super) tally: RequestTally,
+    /// A new item to review that may be the finding, of which only the proof has gone.
+    pub(super) remainder: Option<String>,
+}
+
 /// The schedules that could show a finding again. Those with its fault at its shape come first.
-pub(crate) struct FindingSchedules {
+pub(super) struct FindingSchedules {
     space: Arc<RequestSpace>,
     survey: RequestSurvey,
     census: RequestCensus,
@@ -36,7 +48,7 @@ pub(crate) struct FindingSchedules {
 
 impl FindingSchedules {
     /// Runs the tests without faults. Returns `None` if none of them exists any more.
-    pub(crate) fn prepare(
+    pub(super) fn prepare(
         scenario: &'static dyn Scenario,
         seed: u64,
         former: &RequestDeviation,
@@ -88,18 +100,20 @@ impl FindingSchedules {
             of_fault,
         }))
     }
-}
 
-impl RepeatedExploration for FindingSchedules {
-    fn census(&self) -> &RequestCensus {
+    /// Returns what the runs without faults have shown.
+    pub(super) fn census(&self) -> &RequestCensus {
         &self.census
     }
 
-    fn missing(&self) -> &[String] {
+    /// Returns the names of the tests that no longer exist.
+    pub(super) fn missing(&self) -> &[String] {
         &self.missing
     }
 
-    fn lacks_own_test(&self, stored: &Plan) -> bool {
+    /// Whether the test that failed in the plan `stored` no longer passes. The census cannot show that for a suite that
+    /// runs as a whole, which passes while any of its tests does.
+    pub(super) fn lacks_own_test(&self, stored: &Plan) -> bool {
         let Some(former) = &self.space.former else { return false };
         self.space.baselines.iter().any(|baseline| {
             let Some(whole) = baseline.test.as_ref().filter(|test| test.name.is_empty()) else {
@@ -116,19 +130,23 @@ impl RepeatedExploration for FindingSchedules {
         })
     }
 
-    fn schedules(&self) -> u64 {
+    /// Returns the number of all schedules.
+    pub(super) fn schedules(&self) -> u64 {
         self.schedules
     }
 
-    fn nearest(&self) -> u64 {
+    /// Returns the number of the first schedules, among which the request of the finding must be.
+    pub(super) fn nearest(&self) -> u64 {
         if self.alike > 0 { self.alike } else { self.of_fault }
     }
 
-    fn checks_recovery(&self) -> bool {
+    /// Whether all tests still pass twice, so that their recovery is checked.
+    pub(super) fn checks_recovery(&self) -> bool {
         self.space.baselines.iter().all(|baseline| baseline.plan.has(&PlanKey::TestRepeats))
     }
 
-    fn may_have_moved_to(&self, trial: &Trial) -> bool {
+    /// Whether a failure of another kind may be the finding, after its request or its function was changed.
+    pub(super) fn may_have_moved_to(&self, trial: &Trial) -> bool {
         let (Some(former), Some(new)) = (&self.space.former, RequestDeviation::of_plan(&trial.plan)) else {
             return true;
         };
@@ -141,7 +159,8 @@ impl RepeatedExploration for FindingSchedules {
             && ((has_symptom && (is_alike || is_gone)) || (has_function && self.alike == 0))
     }
 
-    fn run(
+    /// Passes the run without faults and the schedules up to number `last` to `visit`, in their order.
+    pub(super) fn run(
         &self,
         last: u64,
         visit: &mut dyn FnMut(JudgedSchedule) -> ControlFlow<()>,

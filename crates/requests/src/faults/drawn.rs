@@ -14,12 +14,12 @@ use super::comparison::{ControlRunner, RunComparison};
 use super::items::ItemIdentity;
 use super::judge::{self, RequestVerdict};
 use super::survey;
+use super::survey::RequestSurvey;
 use super::symptoms::{RunSymptoms, are_alike, library_error, without_words};
 use super::{RequestSchedule, RequestSpace, RunCache, forgo_checkpoints};
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{
-    ExplorationBounds, FailureKind, PooledRun, RequestSurvey, Trial, before_deadline, executor, run_one,
-    test_name,
+    ExplorationBounds, FailureKind, PooledRun, Trial, before_deadline, executor, run_one, test_name,
 };
 use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Doubt;

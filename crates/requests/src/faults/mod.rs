@@ -5,7 +5,8 @@
 //!               tally ◄─ blame ◄─ judge: the table ◄─ comparison of runs ◄─ symptoms ◄─┘
 //! ```
 //! A cluster without a suite counts as one test, of which its own judges give the verdict. [`again`] repeats a part of
-//! an exploration after the code has changed. `docs/simulating/existing-tests.md` describes all this for users.
+//! an exploration after the code has changed, for [`fixes`] and [`regressions`].
+//! `docs/simulating/existing-tests.md` describes all this for users.
 //!
 //! # Requests and samples
 //!
@@ -44,20 +45,23 @@
 //!   failure.
 //! - If a test calls the application without a socket, a status 5xx is seen only in Django, Flask and Starlette.
 
-pub(crate) mod again;
+mod again;
 mod blame;
 mod call_site;
 pub(crate) mod calm;
 mod comparison;
 pub(crate) mod drawn;
+pub(crate) mod fixes;
 mod items;
 mod judge;
 mod lasting;
 mod order;
+pub(crate) mod regressions;
 mod remains;
 mod resends;
+pub(crate) mod selection;
 mod story;
-pub(crate) mod survey;
+mod survey;
 mod symptoms;
 mod traffic;
 

@@ -8,20 +8,21 @@ use crate::wire::sessions::explain_failed_test;
 use seedfast_campaign::executor::is_overdue;
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{
-    Census, CensusLevel, FINDING, FailureKind, REPEATABLE, RequestCensus, RequestGroup, RequestSurvey,
-    RequestTally, RunPool, TOO_LONG, clipped, execute, mask, set_deadline, short_id, stretched, test_name,
-    without_advice,
+    Census, CensusLevel, ExplorationBounds, FINDING, FailureKind, REPEATABLE, RequestCensus, RequestGroup,
+    RequestTally, RunPool, WorkerThreads, clipped, execute, mask, set_deadline, short_id, stretched,
+    test_name, without_advice,
 };
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{
-    Fault, KnownFailures, NoTrace, Outcome, Plan, PlanKey, RepeatMode, SuiteTest, TestEnding, TestExecution,
-    World,
+    Fault, KnownFailures, NoTrace, Outcome, Plan, PlanKey, RepeatMode, Scenario, SuiteTest, TestEnding,
+    TestExecution, World,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::time::Instant;
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
 /// The turns that a test may take without faults.
 const BASELINE_TURNS: u64 = 1_000_000;
@@ -30,6 +31,46 @@ const TURN_FACTOR: u64 = 4;
 const SPARE_TURNS: u64 = 3_000;
 /// Maximum number of characters of the reason for which a test is left out.
 const REASON_WIDTH: usize = 400;
+
+/// The reason for which a sample leaves out a test.
+pub(super) const TOO_LONG: &str = "it is too long for this --for; select it with --test";
+
+/// The settings of the runs without faults.
+#[derive(Clone)]
+pub(super) struct RequestSurvey {
+    /// The scenario that is explored.
+    pub(super) scenario: &'static dyn Scenario,
+    /// The plan of the scenario's scope.
+    pub(super) plan: Plan,
+    /// The bounds of the exploration.
+    pub(super) bounds: ExplorationBounds,
+    /// Number of runs at a time.
+    pub(super) jobs: usize,
+    /// The threads on which they run.
+    pub(super) threads: WorkerThreads,
+    /// The real time after which a run counts as stuck.
+    pub(super) watchdog: Duration,
+    /// Whether other shards have to arrive at the same numbers.
+    pub(super) is_shared: bool,
+    /// A lower limit for the turns of a test, so that a benchmark does not take all the time of a sample.
+    pub(super) max_turns: Option<u64>,
+}
+
+impl RequestSurvey {
+    /// Returns the tests of the scenario's suites.
+    pub(super) fn list_tests(&self) -> Result<Vec<SuiteTest>, UserError> {
+        let scenario = self.scenario;
+        let (sender, result) = mpsc::channel();
+        let list = move || {
+            _ = sender.send(scenario.executor().map_or(Ok(Vec::new()), |executor| executor.list_tests()))
+        };
+        self.threads
+            .run_on(0, list)
+            .map_err(|error| UserError::new(format!("no worker can be started: {error}")))?;
+        let listed = result.recv().expect("listing the tests does not panic");
+        listed.map_err(|why| UserError::new(format!("{}: {why}", scenario.name())))
+    }
+}
 
 /// The run of one test without faults, or that of a cluster without a suite.
 #[derive(Default)]
@@ -59,7 +100,7 @@ pub(super) struct BaselineRun {
 
 /// Runs these tests, or the cluster if there are none, and numbers the schedules. `progress` receives the number of
 /// tests that have run and whether any has a request, and can leave out the others.
-pub(crate) fn run(
+pub(super) fn run(
     survey: &RequestSurvey,
     mut tests: Vec<SuiteTest>,
     progress: &mut dyn FnMut(u64, bool) -> ControlFlow<()>,

@@ -27,11 +27,13 @@ mod requests;
 mod trials;
 mod verdict;
 
+use crate::base::fix_verdict::FixVerdict;
 use crate::base::hint::ReplayHint;
 use crate::base::progress::Meter;
 use crate::base::seeds;
 use crate::base::text::{Console, Paint, abbreviated, with_short_sets};
 use crate::base::user_error::UserError;
+use crate::explain::programs::views_of;
 use crate::explore::requests::pool_with_controls;
 use crate::options::commands::{DEFAULT_DIRECTORY, FixedArgs};
 use crate::report::evidence::{ScenarioWarning, clause, paragraphs};
@@ -53,7 +55,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use trials::{FixTrials, StageCounts};
-use verdict::{FixEvidence, FixVerdict};
+use verdict::FixEvidence;
 
 /// The defaults of `--for` and `--variations`.
 const LIMIT: Duration = Duration::from_mins(10);
@@ -169,8 +171,10 @@ impl FixCheck<'_> {
             return Ok(evidence);
         }
         let baseline = FixBaseline::stored(scenario, bundle, &options.bundle);
-        if options.rate.is_none() {
-            evidence.lost_trigger = super::trigger::lost_place(scenario, &baseline.case, options.watchdog)?;
+        if options.rate.is_none()
+            && let Some(views) = views_of(scenario)
+        {
+            evidence.lost_trigger = views.lost_switch(scenario, &baseline.case, options.watchdog)?;
         }
         let pace = trials.pool.measure(&self.drawn(evidence.first_seed)?, jobs)?;
         trials.batch = pace.batch();

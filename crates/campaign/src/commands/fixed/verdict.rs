@@ -1,6 +1,7 @@
 //! What the runs of `fixed` have ruled out, and what they have not.
 
 use super::trials::StageCounts;
+use crate::base::fix_verdict::FixVerdict;
 use crate::base::text::{count, grouped};
 use crate::report::evidence::is_property;
 use crate::report::warning_class::WarningClass;
@@ -11,25 +12,6 @@ use seedfast_sim::evidence::Evidence;
 const SEEDS_WITHOUT_RATE: u64 = 1_000;
 /// Shifted variations keep the numbers and settings of one case, so this many fresh seeds have to hold as well.
 const FEWEST_SEEDS: u64 = 8;
-
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum FixVerdict {
-    Fixed,
-    NotFixed,
-    Broken,
-    Undecided,
-}
-
-impl FixVerdict {
-    pub(super) fn code_and_word(self) -> (u8, &'static str) {
-        match self {
-            Self::Fixed => (0, "FIXED"),
-            Self::NotFixed => (1, "NOT FIXED"),
-            Self::Broken => (1, "BROKEN"),
-            Self::Undecided => (2, "UNDECIDED"),
-        }
-    }
-}
 
 /// Everything that the verdict follows from.
 #[derive(Default)]

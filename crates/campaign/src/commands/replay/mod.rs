@@ -143,7 +143,7 @@ fn run_and_report(
     let paint = console.paint();
     let ReplayTarget { scenario, seed, .. } = *case;
     let again = bundle_path(case, options).map_or(ReplayHint::Seed, ReplayHint::File);
-    let copy = explain::node_files::PlannedCopy::of(case, options)?;
+    let copy = explain::programs::planned_file_copy(scenario, options)?;
     let exports = exports_for(case, options);
     let until = options.until_time()?;
     let plan = case.plan.clone();
@@ -246,7 +246,7 @@ fn run_and_report(
     }
     console.print(&explain::pcap::write(case, options)?)?;
     if let Some(copy) = copy {
-        console.print(&copy.write(case, options, &replayed.outcome)?)?;
+        console.print(&copy(&Trial { seed, plan: case.plan.clone() }, &replayed.outcome)?)?;
     }
     if let Some(path) = &options.redact {
         let bundle = redacted(case, &replayed)?.without_parameter_values()?;

@@ -2,49 +2,49 @@
 //!
 //! That crate lies above this one, so that a protocol does not compile it. A cluster of programs installs it.
 
+pub(crate) mod findings;
 pub(crate) mod tally;
 
 use super::NumberedSchedules;
 use super::census::Census;
 use super::options::ExplorationBounds;
+use crate::base::text::Console;
 use crate::base::user_error::UserError;
 use crate::run::pool::{PooledRun, RunPool, run_one};
-use crate::run::threads::WorkerThreads;
 use crate::run::trial::Trial;
+use findings::{FixCriteria, RepeatedFinding, RequestEvidence, StoredFinding};
 use seedfast_sim::draw::Branch;
-use seedfast_sim::{Outcome, Plan, RequestDeviation, Scenario, SuiteTest, World};
-use std::ops::ControlFlow;
+use seedfast_sim::{Outcome, Plan, Scenario, World};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
-use tally::{RequestCensus, RequestTally};
+use tally::RequestCensus;
 
-/// The reason for which a sample leaves out a test.
-pub const TOO_LONG: &str = "it is too long for this --for; select it with --test";
+/// The runs of tests without faults take at most one part in this number of the time of `--for`.
+pub const SURVEY_SHARE: u32 = 2;
 
 static SUPPORT: OnceLock<&'static dyn RequestSupport> = OnceLock::new();
 
 /// The faults at requests.
 pub trait RequestSupport: Sync {
-    /// Runs these tests without faults, or the cluster if there are none, and numbers the schedules. `progress` receives
-    /// the number of tests that have run and whether any has a request, and can leave out the others.
+    /// Runs the selected tests without faults, or the cluster if it has none, and numbers the faults at their requests.
     fn survey(
         &self,
-        settings: &RequestSurvey,
-        tests: Vec<SuiteTest>,
-        progress: &mut dyn FnMut(u64, bool) -> ControlFlow<()>,
+        options: SurveyOptions,
+        console: &mut Console<'_>,
     ) -> Result<(Arc<dyn NumberedSchedules>, Census), UserError>;
 
-    /// Runs the tests of a finding without faults. Returns `None` if none of them exists any more.
-    fn explore_again(
+    /// Tries every fault at every request of the tests that a finding has affected.
+    fn check_fix(
         &self,
-        scenario: &'static dyn Scenario,
-        seed: u64,
-        former: &RequestDeviation,
-        tests: Vec<SuiteTest>,
-        jobs: usize,
-        watchdog: Duration,
-    ) -> Result<Option<Box<dyn RepeatedExploration>>, UserError>;
+        finding: &StoredFinding<'_>,
+        fix: &FixCriteria<'_>,
+        console: &mut Console<'_>,
+    ) -> Result<RequestEvidence, UserError>;
+
+    /// Tries the fault of a regression at each request of its test that has the same shape, or at all if none has. `kept`
+    /// is the kind with which it was stored.
+    fn try_regression(&self, finding: &StoredFinding<'_>, kept: &str) -> Result<RepeatedFinding, UserError>;
 
     /// Removes from a run with drawn faults the failures of tests that are no findings.
     fn apply_controls(
@@ -73,9 +73,8 @@ pub(crate) fn require_request_support() -> Result<&'static dyn RequestSupport, U
     })
 }
 
-/// The settings of the runs without faults.
-#[derive(Clone)]
-pub struct RequestSurvey {
+/// The options of `explore` that concern its runs without faults.
+pub struct SurveyOptions {
     /// The scenario that is explored.
     pub scenario: &'static dyn Scenario,
     /// The plan of the scenario's scope.
@@ -84,74 +83,16 @@ pub struct RequestSurvey {
     pub bounds: ExplorationBounds,
     /// Number of runs at a time.
     pub jobs: usize,
-    /// The threads on which they run.
-    pub threads: WorkerThreads,
     /// The real time after which a run counts as stuck.
     pub watchdog: Duration,
     /// Whether other shards have to arrive at the same numbers.
     pub is_shared: bool,
-    /// A lower limit for the turns of a test, so that a benchmark does not take all the time of a sample.
-    pub max_turns: Option<u64>,
-}
-
-impl RequestSurvey {
-    /// Returns the tests of the scenario's suites.
-    pub fn list_tests(&self) -> Result<Vec<SuiteTest>, UserError> {
-        let scenario = self.scenario;
-        let (sender, result) = mpsc::channel();
-        let list = move || {
-            _ = sender.send(scenario.executor().map_or(Ok(Vec::new()), |executor| executor.list_tests()))
-        };
-        self.threads
-            .run_on(0, list)
-            .map_err(|error| UserError::new(format!("no worker can be started: {error}")))?;
-        let listed = result.recv().expect("listing the tests does not panic");
-        listed.map_err(|why| UserError::new(format!("{}: {why}", scenario.name())))
-    }
-}
-
-/// A schedule that was run and judged.
-pub struct JudgedSchedule {
-    /// Its seed and its plan.
-    pub trial: Trial,
-    /// The outcome of its run.
-    pub outcome: Outcome,
-    /// Its verdict.
-    pub tally: RequestTally,
-    /// A new item to review that may be the finding, of which only the proof has gone.
-    pub remainder: Option<String>,
-}
-
-/// The schedules that could show a finding again. Those with its fault at its shape come first.
-pub trait RepeatedExploration {
-    /// Returns what the runs without faults have shown.
-    fn census(&self) -> &RequestCensus;
-
-    /// Returns the names of the tests that no longer exist.
-    fn missing(&self) -> &[String];
-
-    /// Whether the test that failed in the plan `stored` no longer passes. The census cannot show that for a suite that
-    /// runs as a whole, which passes while any of its tests does.
-    fn lacks_own_test(&self, stored: &Plan) -> bool;
-
-    /// Returns the number of all schedules.
-    fn schedules(&self) -> u64;
-
-    /// Returns the number of the first schedules, among which the request of the finding must be.
-    fn nearest(&self) -> u64;
-
-    /// Whether all tests still pass twice, so that their recovery is checked.
-    fn checks_recovery(&self) -> bool;
-
-    /// Whether a failure of another kind may be the finding, after its request or its function was changed.
-    fn may_have_moved_to(&self, trial: &Trial) -> bool;
-
-    /// Passes the run without faults and the schedules up to number `last` to `visit`, in their order.
-    fn run(
-        &self,
-        last: u64,
-        visit: &mut dyn FnMut(JudgedSchedule) -> ControlFlow<()>,
-    ) -> Result<(), UserError>;
+    /// Whether `--from` or `--until` was given.
+    pub has_window: bool,
+    /// The time of `--for`, if it may decide which tests run.
+    pub limit: Option<Duration>,
+    /// The census of the exploration that is resumed.
+    pub saved: Option<RequestCensus>,
 }
 
 /// Starts workers that run plans and judge them as a campaign does.

@@ -7,6 +7,7 @@ mod advice;
 mod checkpoints;
 pub(super) mod cold_starts;
 mod loops;
+mod machine;
 pub(super) mod overtime;
 mod requests;
 mod serving;
@@ -22,7 +23,10 @@ use seedfast_sim::draw::Branch;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest, SourceFrame};
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Broken, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, SuiteTest};
+use seedfast_sim::{
+    Broken, MachineReads, MachineRecord, Outcome, Plan, PlanExecutor, RunOutput, RunRequest, SuiteTest,
+};
+use std::path::Path;
 use std::sync::PoisonError;
 
 impl Cluster {
@@ -227,5 +231,17 @@ impl PlanExecutor for Cluster {
 
     fn machine_path_of(&self, on_node: &str) -> String {
         self.executables.on_machine(on_node.as_ref()).display().to_string()
+    }
+
+    fn describe_machine(&self, reads: &MachineReads, is_private: &dyn Fn(&Path) -> bool) -> MachineRecord {
+        machine::record(self, reads, is_private)
+    }
+
+    fn machine_differences(&self, record: &MachineRecord) -> Vec<String> {
+        machine::differences(self, record)
+    }
+
+    fn usage_note(&self, scenario: &str, is_verbose: bool) -> Option<String> {
+        crate::job::usage::note_on(scenario, is_verbose)
     }
 }

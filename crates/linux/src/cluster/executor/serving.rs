@@ -25,7 +25,7 @@ use crate::platform::machine_files::{self, PathAspect};
 use crate::platform::sys_status::{abandon_after_panic, job_status};
 use seedfast_boundary::Instant;
 use seedfast_campaign::execute::refusing_on_panic;
-use seedfast_campaign::executor::MachineReads;
+use seedfast_sim::MachineReads;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{Plan, RunOutput, RunRequest, World, run_booted, run_plan, run_rest};

@@ -123,7 +123,7 @@ impl ScenarioSource {
     }
 
     /// Reads a file that nodes get as `convert` returns it. Unless the description names it by itself, a bundle has its
-    /// text only if the run [reads](seedfast_campaign::executor::MachineReads::sources) it.
+    /// text only if the run [reads](seedfast_sim::MachineReads::sources) it.
     ///
     /// If a bundle's run did not read it and this machine lacks it, the result is a [stand-in](Self::is_stand_in).
     pub(crate) fn read_for_nodes(

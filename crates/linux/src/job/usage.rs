@@ -1,8 +1,10 @@
-//! The note on where the CPU time of a slow campaign goes, and what reduces it.
+//! Where the CPU time of a slow campaign goes, and what reduces it. What is measured enters no trace, verdict or saved
+//! result.
 
-use crate::base::text::{count, grouped};
-use crate::run::monitor::{ProgramUsage, RunUsage};
+use seedfast_campaign::text::{count, grouped};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// A campaign is slow if its runs have taken this long together, and this long on average.
@@ -13,8 +15,51 @@ const MOST_PROGRAMS: usize = 4;
 /// Faults restart a server less often than this in an average run, so more restarts are its own.
 const CRASH_LOOP_RESTARTS: u64 = 20;
 
-/// Formats the usage of a scenario, if it is slow or `is_verbose`.
-pub(crate) fn note(scenario: &str, usage: &RunUsage, is_verbose: bool) -> String {
+/// What the instances of one program have used.
+#[derive(Clone, Default)]
+pub(super) struct ProgramUsage {
+    /// Whether the program starts during the boot.
+    pub(super) is_server: bool,
+    /// The time of its turns, which includes their system calls.
+    pub(super) time: Duration,
+    /// Number of its starts.
+    pub(super) starts: u64,
+    /// Number of starts that the boots account for.
+    pub(super) boot_starts: u64,
+}
+
+/// What the runs of a scenario have used. A job always computes, so shares of its time are shares of its CPU time.
+#[derive(Clone, Default)]
+pub(super) struct RunUsage {
+    /// Number of runs, for any purpose.
+    pub(super) runs: u64,
+    /// Number of times that the cluster has booted.
+    pub(super) boots: u64,
+    /// The time of all runs.
+    pub(super) time: Duration,
+    /// The part of it that boots took.
+    pub(super) boot_time: Duration,
+    /// The programs by their names.
+    pub(super) programs: BTreeMap<&'static str, ProgramUsage>,
+}
+
+/// Returns the usage of all scenarios, by their names.
+fn usages() -> MutexGuard<'static, BTreeMap<&'static str, RunUsage>> {
+    static USAGES: Mutex<BTreeMap<&str, RunUsage>> = Mutex::new(BTreeMap::new());
+    USAGES.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Adds to the usage of a scenario.
+pub(super) fn charge(scenario: &'static str, add: impl FnOnce(&mut RunUsage)) {
+    add(usages().entry(scenario).or_default());
+}
+
+/// Formats the usage of a scenario, if it is slow or `is_verbose`. Returns `None` if it has not run.
+pub(crate) fn note_on(scenario: &str, is_verbose: bool) -> Option<String> {
+    usages().get(scenario).map(|usage| note(scenario, usage, is_verbose))
+}
+
+fn note(scenario: &str, usage: &RunUsage, is_verbose: bool) -> String {
     let is_slow = usage.time >= SLOW_TOTAL.max(SLOW_RUN.mul_f64(usage.runs as f64));
     if !is_slow && !is_verbose {
         return String::new();

@@ -2,11 +2,8 @@
 //!
 //! The rate of a race depends on those places. Without one, such as a log line, the race may only have become rare.
 
-use crate::base::user_error::UserError;
-use crate::base::watchdog::guarded;
-use crate::run::execute;
-use crate::run::trial::Trial;
-use crate::shrink::drawn::listed;
+use seedfast_campaign::user_error::UserError;
+use seedfast_campaign::{Trial, drawn_plan, guarded, with_listed_faults};
 use seedfast_sim::{ProgramFault, Scenario, SwitchPlace, SwitchPlacePart, Timed};
 use std::time::Duration;
 
@@ -61,11 +58,11 @@ fn search(scenario: &dyn Scenario, case: &Trial) -> Result<Option<String>, UserE
             break;
         }
         // A run that fails to list its switches is no evidence for any of them.
-        if let Ok(Some(found)) = listed(scenario, &trial) {
+        if let Ok(Some(found)) = with_listed_faults(scenario, &trial) {
             let places = Vec::from_iter(found.plan.schedule.faults.iter().filter_map(place));
             missing.retain(|place| !places.iter().any(|found| replaces(found, place)));
         }
-        trial = Trial { seed, plan: execute::plan(scenario, seed)? };
+        trial = Trial { seed, plan: drawn_plan(scenario, seed)? };
         // Only a plan that lists switches has the places of all looked up.
         trial.plan.schedule.faults.extend(switches().cloned());
     }

@@ -5,16 +5,15 @@
 //! The copy leaves out owners, set-id bits, special files, private files and unchanged files of your machine. Symbolic
 //! links are rewritten to stay within it.
 
-use super::{DIAGNOSIS_SLOWDOWN, explain, seconds};
-use crate::base::files::plain;
-use crate::base::text::count;
-use crate::base::user_error::UserError;
-use crate::base::watchdog::guarded;
-use crate::options::ReplayArgs;
-use crate::store::target::ReplayTarget;
 use seedfast_boundary::Instant;
+use seedfast_campaign::files::plain;
+use seedfast_campaign::options::ReplayArgs;
+use seedfast_campaign::programs::{explain, seconds};
+use seedfast_campaign::text::count;
+use seedfast_campaign::user_error::UserError;
+use seedfast_campaign::{DIAGNOSIS_SLOWDOWN, Trial, guarded};
 use seedfast_sim::explanation::{CopiedFiles, ExplanationRequest, FileCopyRequest};
-use seedfast_sim::{NoTrace, Outcome, RunRequest};
+use seedfast_sim::{NoTrace, Outcome, RunRequest, Scenario};
 use std::path::Path;
 use std::{fs, io};
 
@@ -24,7 +23,9 @@ const INCOMPLETE: &str = ".incomplete";
 const MOST_NAMED: usize = 3;
 
 /// The copy that the options ask for.
-pub(crate) struct PlannedCopy<'a> {
+pub(super) struct PlannedCopy<'a> {
+    scenario: &'static dyn Scenario,
+    options: &'a ReplayArgs,
     destination: &'a Path,
     sources: Vec<(u8, Option<String>)>,
 }
@@ -46,22 +47,19 @@ fn source(text: &str, hosts: &[String]) -> Result<(u8, Option<String>), UserErro
 
 impl<'a> PlannedCopy<'a> {
     /// Checks the options, before any time is spent on the run.
-    pub(crate) fn of(case: &ReplayTarget, options: &'a ReplayArgs) -> Result<Option<Self>, UserError> {
-        let Some(destination) = &options.files else { return Ok(None) };
-        if case.scenario.executor().is_none() {
-            let name = case.scenario.name();
-            return Err(UserError::new(format!(
-                "--files: `{name}` is no cluster of programs, and has no files; --at prints its state"
-            )));
-        }
-        let hosts = case.scenario.node_names();
+    pub(super) fn of(
+        scenario: &'static dyn Scenario,
+        options: &'a ReplayArgs,
+        destination: &'a Path,
+    ) -> Result<Self, UserError> {
+        let hosts = scenario.node_names();
         let named = if options.files_of.is_empty() { &hosts } else { &options.files_of };
         let sources = named.iter().map(|text| source(text, &hosts)).collect::<Result<_, _>>()?;
-        let copy = PlannedCopy { destination, sources };
+        let copy = PlannedCopy { scenario, options, destination, sources };
         match destination.read_dir().map(|mut entries| entries.next().is_none()) {
             Ok(false) => Err(copy.unusable(&io::ErrorKind::DirectoryNotEmpty.into())),
             Err(why) if why.kind() != io::ErrorKind::NotFound => Err(copy.unusable(&why)),
-            _ => Ok(Some(copy)),
+            _ => Ok(copy),
         }
     }
 
@@ -74,12 +72,7 @@ impl<'a> PlannedCopy<'a> {
     }
 
     /// Copies the files of the run that had this outcome, and returns the lines that report it.
-    pub(crate) fn write(
-        &self,
-        case: &ReplayTarget,
-        options: &ReplayArgs,
-        outcome: &Outcome,
-    ) -> Result<String, UserError> {
+    pub(super) fn write(&self, case: &Trial, outcome: &Outcome) -> Result<String, UserError> {
         let incomplete = self.destination.join(INCOMPLETE);
         // Of two replays with one destination, only one creates this directory.
         let created = fs::create_dir_all(self.destination).and_then(|()| fs::create_dir(&incomplete));
@@ -91,7 +84,7 @@ impl<'a> PlannedCopy<'a> {
             Ok(lines(&path, &copied, outcome))
         };
         let text = self
-            .replay_into(&staged, case, options, outcome)
+            .replay_into(&staged, case, outcome)
             .and_then(|nodes| nodes.into_iter().map(publish).collect());
         let _ = fs::remove_dir_all(incomplete);
         text
@@ -100,15 +93,14 @@ impl<'a> PlannedCopy<'a> {
     fn replay_into(
         &self,
         directory: &Path,
-        case: &ReplayTarget,
-        options: &ReplayArgs,
+        case: &Trial,
         outcome: &Outcome,
     ) -> Result<Vec<(String, CopiedFiles)>, UserError> {
         let mut files = FileCopyRequest::default();
         files.directory = std::path::absolute(directory).map_err(|why| self.unusable(&why))?.into();
         files.sources.clone_from(&self.sources);
-        let ReplayTarget { scenario, seed, .. } = *case;
-        let plan = case.plan.clone();
+        let PlannedCopy { scenario, options, .. } = *self;
+        let Trial { seed, plan } = case.clone();
         let until = options.until_time()?.map(|until| Instant::from_nanos(until.as_nanos() as u64));
         let replayed = guarded(options.watchdog.saturating_mul(DIAGNOSIS_SLOWDOWN), move || {
             let mut request = ExplanationRequest::of(RunRequest { until, ..RunRequest::whole(seed, &plan) });
