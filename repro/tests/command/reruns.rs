@@ -59,6 +59,8 @@ impl PlanExecutor for CountedRuns {
 }
 
 fn runs(name: &str, distortion: u128, flags: &str) -> (Ran, Vec<String>) {
+    // A real cluster does this.
+    seedfast_requests::install();
     let inner = all().into_iter().find(|scenario| scenario.name() == name).unwrap();
     let counted = &*Box::leak(Box::new(CountedRuns { inner, distortion, log: Mutex::default() }));
     let scratch = Scratch::new("reruns");

@@ -37,7 +37,7 @@ fn assert_never_serve(cluster: &mut Cluster, indexes: &[usize]) {
 #[test]
 fn a_replacement_directory_is_listed_as_one_that_never_votes_and_counts_in_no_majority() {
     let mut cluster = Cluster::start(3);
-    cluster.wait_for_peers();
+    cluster.wait_until_ready();
     cluster.kill(2);
     cluster.erase(2);
     cluster.format(2, "16MiB", &["--replacement"]);
@@ -154,7 +154,7 @@ fn removed_founders_that_are_formatted_again_never_serve() {
 #[test]
 fn founders_that_are_formatted_again_at_the_addresses_of_their_successors_never_serve() {
     let mut cluster = Cluster::start(3);
-    cluster.wait_for_peers();
+    cluster.wait_until_ready();
     let list = std::mem::take(&mut cluster.list);
     for (index, voters) in [(0, [2, 3, 4]), (1, [3, 4, 5])] {
         cluster.kill(index);
@@ -191,7 +191,7 @@ fn the_commands_that_are_advised_for_a_lost_directory_restore_its_vote() {
     let secret = cluster.directory.file("secret", b"0123456789abcdef0123456789abcdef\n");
     cluster.more = vec!["--peer-secret-file".into(), secret.clone()];
     cluster.serve_all();
-    cluster.wait_for_peers();
+    cluster.wait_until_ready();
     let list = std::mem::take(&mut cluster.list);
     cluster.kill(2);
     provision(&mut cluster, &list, 2);
