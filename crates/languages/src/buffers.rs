@@ -16,6 +16,8 @@ const PERL_IS_WRITING: usize = 0x200 | 0x2_0000;
 const MAX_LAYERS: usize = 8;
 /// `FMODE_WRITABLE`.
 const RUBY_IS_WRITABLE: usize = 2;
+/// Maximum index of the word by which a structure is first recognised: its magic number or its capacity.
+const MAX_ANCHOR: usize = 8;
 
 /// The descriptor for which bytes wait, and their addresses.
 pub type PendingOutput = (i32, Range<usize>);
@@ -31,13 +33,27 @@ impl MemoryWords<'_> {
         self.words.get(address.checked_sub(self.start)? / 8 + index).copied().map(usize::from_ne_bytes)
     }
 
-    fn find_all(&self, read: impl Fn(&Self, usize) -> Option<PendingOutput>) -> Vec<PendingOutput> {
-        (0..self.words.len()).filter_map(|index| read(self, self.start + 8 * index)).collect()
+    /// Tries `read` only at and shortly before an anchor, because a heap has millions of other words.
+    fn find_all(
+        &self,
+        is_anchor: impl Fn(usize) -> bool,
+        read: impl Fn(&Self, usize) -> Option<PendingOutput>,
+    ) -> Vec<PendingOutput> {
+        let mut found = Vec::new();
+        let mut untried = 0;
+        for (anchor, word) in self.words.iter().enumerate() {
+            if is_anchor(usize::from_ne_bytes(*word)) {
+                let starts = anchor.saturating_sub(MAX_ANCHOR).max(untried)..=anchor;
+                found.extend(starts.filter_map(|index| read(self, self.start + 8 * index)));
+                untried = anchor + 1;
+            }
+        }
+        found
     }
 
     /// Reads a `FILE` (`bits/types/struct_FILE.h`).
     fn stream_at(&self, address: usize) -> Option<PendingOutput> {
-        ((self.word(address, 0)? >> 16) & 0xffff == FILE_MAGIC).then_some(())?;
+        has_file_magic(self.word(address, 0)?).then_some(())?;
         Some((self.word(address, 14)? as i32, self.word(address, 4)?..self.word(address, 5)?))
     }
 
@@ -65,13 +81,20 @@ impl MemoryWords<'_> {
 
     /// Returns the buffers of the standard streams, if these are the statics of glibc.
     pub fn streams(&self) -> Vec<PendingOutput> {
-        self.find_all(Self::stream_at)
+        self.find_all(has_file_magic, Self::stream_at)
     }
 
     /// Returns the buffers of an interpreter, if this is its heap.
     pub fn handles(&self) -> Vec<PendingOutput> {
-        self.find_all(|heap, address| heap.perl_layer_at(address).or_else(|| heap.ruby_io_at(address)))
+        self.find_all(
+            |word| matches!(word as u32 as usize, CAPACITY | ENCODER_CAPACITY),
+            |heap, address| heap.perl_layer_at(address).or_else(|| heap.ruby_io_at(address)),
+        )
     }
+}
+
+fn has_file_magic(flags: usize) -> bool {
+    (flags >> 16) & 0xffff == FILE_MAGIC
 }
 
 /// Whether a mapped file with this name is glibc.
