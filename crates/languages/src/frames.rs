@@ -118,18 +118,3 @@ pub fn native_frame(object: &str, function: &str, source: Option<(&str, usize)>)
     frame.is_own = owner == FrameOwner::User;
     (owner, frame)
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn a_script_has_its_path_in_the_project() {
-        let place = |path| super::script_frame("pay", path, 3).1.place;
-        assert_eq!(["/srv/lib/a.py", "file:///srv/src/a.mjs"].map(place), ["lib/a.py:3", "src/a.mjs:3"]);
-    }
-
-    #[test]
-    fn the_sources_of_an_interpreter_are_not_those_of_the_user() {
-        let is_own = |object| super::native_frame(object, "write", Some(("uv/stream.c", 664))).1.is_own;
-        assert_eq!(["node", "libuv.so.1", "node_server"].map(is_own), [false, false, true]);
-    }
-}

@@ -48,8 +48,8 @@
 //!    ```
 //!
 //! 2. In `lib.rs`, declare the module and add `lua::LANGUAGE` to `LANGUAGES`.
-//! 3. Put real output into `errors.txt` in its folder, below a line `## NAME`. `cargo test -p seedfast-languages`
-//!    prints what was read; check those lines and append them.
+//! 3. Put real output into `errors.txt` in its folder, below a line `## NAME`.
+//!    `cargo test -p seedfast --test command languages` prints what was read; check those lines and append them.
 //!
 //! Every reader sees the output of every program, so it must accept only its own format. A new name in `tests.names` is
 //! a value of the key `runner`: renew its page with `UPDATE_EXPECT=1 cargo test -p seedfast --test command reference`.
@@ -80,6 +80,7 @@ mod python;
 mod ruby;
 mod rust;
 
+pub use errors::outages::outage;
 pub use errors::printed::PrintedError;
 pub use errors::watch::{FailedExit, RuntimeErrors, refuses_service};
 pub use errors::words::{HINTS, is_assertion, is_marked};

@@ -145,22 +145,3 @@ pub fn quiet_functions() -> Vec<&'static str> {
 pub fn switching_functions() -> Vec<&'static str> {
     words_of_all(|language| language.runtime.switching_functions).collect()
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_runtime_names_the_line_of_the_user() {
-        let go = "goroutine 7 gp=0x1 m=nil [sync.Mutex.Lock, 1 minutes]:\nsync.(*Mutex).Lock(...)\n\t/go/src/sync/mutex.go:46\n\
-                  main.pay(0x1)\n\t/shop/main.go:12 +0x1d fp=0x2\ncreated by main.main in goroutine 1\n\t/shop/main.go:30 +0x2";
-        let java = "\"a\" #9 tid=0x1 waiting for monitor entry\n\tat Bank.pay(Bank.java:14)\n\t- locked <0x1> (a Bank)\n\
-                    \tat java.lang.Thread.run(java.base@17/Thread.java:840)";
-        for (dump, place) in [(go, "main.go:12"), (java, "Bank.java:14")] {
-            let threads: Vec<_> = thread_dumps().flat_map(|runtime| (runtime.read)(dump)).collect();
-            let [thread] = &threads[..] else { panic!("{dump}") };
-            let own = thread.frames.iter().filter(|(_, frame)| frame.is_own).map(|(_, frame)| &*frame.place);
-            assert_eq!((thread.wait, Vec::from_iter(own)), (WaitKind::Lock, vec![place]));
-        }
-    }
-}

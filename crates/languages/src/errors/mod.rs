@@ -1,10 +1,8 @@
 //! Reads the errors that programs print: their classes, their frames and their causes.
 
-mod outages;
+pub(crate) mod outages;
 pub(crate) mod printed;
 pub(crate) mod stack;
-#[cfg(test)]
-mod tests;
 pub(crate) mod watch;
 pub(crate) mod words;
 

@@ -45,7 +45,7 @@ fn is_transport(text: &str) -> bool {
 }
 
 /// Returns the name under which an outage counts, if the message reports one.
-pub(super) fn outage(message: &str) -> Option<&str> {
+pub fn outage(message: &str) -> Option<&str> {
     let lower = message.to_ascii_lowercase();
     if lower.contains("assert") {
         return None;
@@ -73,34 +73,4 @@ pub(super) fn outage(message: &str) -> Option<&str> {
         !words_of_all(|language| language.errors.general_classes).any(|known| known == *class)
     });
     Some(class.unwrap_or(general))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::outage;
-
-    #[test]
-    fn only_transport_words_precede_an_outage() {
-        for message in [
-            "redis.exceptions.ConnectionError: Error 111 connecting to db:6379. Connection refused.",
-            "ConnectionError: Error while reading from db:6379 : (104, 'Connection reset by peer')",
-            "psycopg.OperationalError: connection to server at \"db\" (10.0.0.1), port 5432 failed: Connection refused",
-            "psycopg.OperationalError: consuming input failed: server closed the connection unexpectedly",
-            "Error: connect ECONNREFUSED 10.0.0.1:80",
-            "Get \"http://db/a?k=v\": read tcp 10.0.0.2:9->10.0.0.1:80: read: connection reset by peer",
-            "Post \"http://db:80/pay\": EOF",
-            "curl: (56) Recv failure: Connection reset by peer",
-            "curl: (7) Failed to connect to db port 80 after 0 ms: Connection refused",
-            "called `Result::unwrap()` on an `Err` value: Os { code: 111, kind: ConnectionRefused }",
-            "urllib.error.URLError: <urlopen error timed out>",
-            "TimeoutError: timed out",
-        ] {
-            assert!(outage(message).is_some(), "{message}");
-        }
-        for message in
-            ["charged twice after ECONNRESET", "order lost (connection reset)", "Error: é → ETIMEDOUT"]
-        {
-            assert_eq!(outage(message), None, "{message}");
-        }
-    }
 }

@@ -55,8 +55,6 @@
 
 mod imports;
 mod statements;
-#[cfg(test)]
-mod tests;
 
 use crate::starts::{HOOK_DIRECTORY, HOOK_SIGNAL, SourceTree, TemplatePlan, TemplatePlanner};
 use imports::{ImportPlan, ImportScan};

@@ -1,7 +1,6 @@
-//! Which imports a template gets for a command and its files.
+//! Which imports a template of Python gets for a command and its files.
 
-use super::plan_imports;
-use crate::starts::SourceTree;
+use seedfast_languages::starts::{SourceTree, template_planner};
 
 struct ListedSources<'a>(&'a [(&'a str, &'a str)]);
 
@@ -25,8 +24,13 @@ impl SourceTree for ListedSources<'_> {
 
 fn imports(command: &str, files: &[(&str, &str)]) -> String {
     let arguments = Vec::from_iter(command.split(' ').map(str::to_owned));
-    let Ok(plan) = plan_imports(&mut ListedSources(files), &arguments, &[]) else { return "cold".to_owned() };
-    Vec::from_iter(plan.imports.into_iter().map(|(module, names)| [vec![module], names].concat().join(":")))
+    let planner = template_planner("/usr/bin/python3").unwrap();
+    let Ok(plan) = planner.plan(&mut ListedSources(files), &arguments, &[]) else { return "cold".to_owned() };
+    // The hook ends with a call whose last arguments are a list in JSON.
+    let (_, list) = plan.hook.strip_suffix(")\n").unwrap().rsplit_once(", *").unwrap();
+    let list: serde_json::Value = serde_json::from_str(list).unwrap();
+    let imports: Vec<(String, Vec<String>)> = serde_json::from_value(list[1].clone()).unwrap();
+    Vec::from_iter(imports.into_iter().map(|(module, names)| [vec![module], names].concat().join(":")))
         .join(" ")
 }
 

@@ -1,8 +1,5 @@
 //! Reads from the output of test runners which tests have failed, and with which errors.
 
-#[cfg(test)]
-mod tests;
-
 use crate::LANGUAGES;
 use crate::errors::printed::PrintedError;
 use seedfast_sim::sorting::SharedSort;

@@ -1,7 +1,7 @@
 //! Each case of `outputs.txt` has the output of a program, and after `=> ` what identifies each of its failures.
 
-use super::failed_tests;
-use crate::errors::printed::PrintedError;
+use seedfast_languages::PrintedError;
+use seedfast_languages::suites::failed_tests::failed_tests;
 
 #[test]
 fn tests_and_errors_are_read_from_the_output_of_runners_and_runtimes() {
