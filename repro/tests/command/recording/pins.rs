@@ -30,7 +30,7 @@ fn bundles_of_campaigns(release: &Fixture) -> Vec<StoredBundle> {
 /// Returns the bundles that a release has written of its scenarios.
 fn bundles_of_scenarios(release: &Fixture) -> Vec<StoredBundle> {
     let archive = String::from_utf8(release.read("bundles")).expect("bundles are text");
-    let name = |text: &str| format!("{}/bundles/{}", release.name(), parse(text).scenario);
+    let name = |text: &str| format!("{}/bundles/{}", release.name(), scenario_of(text));
     let bundles: Vec<_> = archive.split_terminator('\0').map(|text| (name(text), text.to_owned())).collect();
     assert!(bundles.len() >= 18, "{release:?}");
     bundles
@@ -40,17 +40,20 @@ fn bundle_of_test(path: &str) -> StoredBundle {
     (format!("campaigns/{path}"), read_text(format!("{CAMPAIGNS}/{path}")))
 }
 
-fn parse(text: &str) -> Bundle {
-    Bundle::from_text(text, "the stored bundle").expect("a bundle")
+/// Parses only the line of the scenario, because the unoptimised parser is slow and there are hundreds of bundles.
+fn scenario_of(text: &str) -> String {
+    let line = text.lines().find(|line| line.starts_with("scenario = ")).expect("a bundle has a scenario");
+    let table: toml::Table = line.parse().expect("the name is on one line");
+    table["scenario"].as_str().expect("the name is a string").to_owned()
 }
 
 fn is_of_cluster_file((_, text): &StoredBundle) -> bool {
-    parse(text).scenario.contains(".toml")
+    scenario_of(text).contains(".toml")
 }
 
 /// The tests in `dev/components/` run the bundles of the other scenarios.
 fn is_built_in((_, text): &StoredBundle) -> bool {
-    let name = parse(text).scenario;
+    let name = scenario_of(text);
     seedfast_scenarios::all().iter().any(|scenario| scenario.name() == name)
 }
 
@@ -59,7 +62,7 @@ fn assert_all_pinned(bundles: &[StoredBundle], run: impl Fn(&str) -> Pin) {
     let mut runs = BTreeMap::new();
     let mut pins = Vec::new();
     for (name, text) in bundles {
-        let bundle = parse(text);
+        let bundle = Bundle::from_text(text, "the stored bundle").expect("a bundle");
         assert!(!bundle.is_edited() || name.starts_with("campaigns/"), "{name} counts as edited");
         let key = (bundle.scenario, bundle.seed, format!("{:?}", (bundle.plan, bundle.inputs)));
         pins.push((name.as_str(), runs.entry(key).or_insert_with(|| run(text)).clone()));
