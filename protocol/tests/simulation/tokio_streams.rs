@@ -74,7 +74,10 @@ fn assert_holds(protocol: StreamCases, seeds: u64) {
 }
 
 fn pattern(length: usize) -> Vec<u8> {
-    (0..length).map(|index| (index % 251) as u8).collect()
+    let period: Vec<u8> = (0..251).collect();
+    let mut bytes = period.repeat(length.div_ceil(period.len()));
+    bytes.truncate(length);
+    bytes
 }
 
 /// Reads each stream of port 1 to its end, checks its pattern, and responds with its length.

@@ -45,6 +45,8 @@ fn run(
     for request in requests {
         world.request(ClientId(0), NodeId(0), SessionId::NONE, 0, request.clone());
     }
+    // Each call switches to the thread of the run and back, so one call processes nearly all events.
+    world.run_until(Instant::from_nanos(plan.schedule.end - 1), scene, &mut trace);
     while world.step(scene, &mut trace) {}
     (world.finish(scene, &mut trace), trace.0)
 }
