@@ -276,14 +276,15 @@ fn shifted_variations_decide_on_a_fix_and_find_a_bug_that_has_only_moved() {
             .clone();
     // One seed has no rate, so only variations can decide.
     run(&format!("run c.toml --seeds {seed}..{} --no-shrink --out o", seed.as_u64().unwrap() + 1)).exits(1);
-    let fixed = format!("fixed o/c-{seed}.repro -j 1 --variations 1 --json");
+    let fixed = |jobs: u8| run(&format!("fixed o/c-{seed}.repro -j {jobs} --variations 1 --json"));
 
     store("1.4", "echo locked");
-    let moved = run(&fixed).exits(1);
+    let moved = fixed(1).exits(1);
     assert_eq!(moved.notes("with the files and parameters of its bundle").json()["shifted"]["same"], 1);
     store("0.2", "rm lock");
     run(&format!("shrink o/c-{seed}.repro --out o/c-{seed}-shrunk.repro")).exits(0);
-    let mended = run(&fixed).exits(0);
+    // The jobs divide the time for the further seeds that the verdict does not need.
+    let mended = fixed(8).exits(0);
     assert!(!mended.err.contains("measuring"), "{}", mended.err);
     assert_eq!(mended.json()["ruled_out"], json!({ "rate": false, "variation_rate": true }));
 }

@@ -105,7 +105,8 @@ fn a_local_copy_replays_a_private_file_after_an_edit() {
     let ran = run_on(&state, &scratch, &replay).exits(1);
     ran.prints("recorded the same trace").notes("copy of local.sh");
     assert_no_secret(&scratch, ran);
-    run_on(&state, &scratch, &format!("fixed {BUNDLE} -j1")).exits(0);
+    // The jobs divide the time for the further seeds that the verdict does not need.
+    run_on(&state, &scratch, &format!("fixed {BUNDLE} -j8")).exits(0);
 
     fs::remove_file(scratch.file("local.sh")).unwrap();
     let shrink = format!("shrink {BUNDLE} -j1 --out seedfast-failures/small.repro");
