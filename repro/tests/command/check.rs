@@ -212,7 +212,7 @@ fn only_a_model_with_real_time_needs_invocations() {
 #[cfg(target_os = "linux")]
 #[test]
 fn an_endless_history_is_refused_before_the_memory_runs_out() {
-    let script = "yes '0 :invoke :write 1\n0 :ok :write 1' | (ulimit -v 1000000; exec \"$0\" check -)";
+    let script = "yes '0 :invoke :write 1\n0 :ok :write 1' | (ulimit -v 500000; exec \"$0\" check -)";
     let ran = std::process::Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_seedfast")]).output();
     crate::binary::ended(ran).exits(2).notes("a fifth of the usable memory");
 }
