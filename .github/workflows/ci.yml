@@ -50,7 +50,7 @@ jobs:
       - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - uses: Swatinem/rust-cache@v2
       - run: cargo sim run
-      - run: .ci/golden target/release/seedfast
+      - run: .ci/golden target/first-run/seedfast
       - run: cargo components run journal replica store transport --for 5s
       - run: .ci/golden --components target/release/seedfast-components
       - run: cargo build --locked -p seedfast-server
