@@ -6,7 +6,7 @@ use crate::products::Product::{self, Programs, Protocols, Store};
 use crate::{TaskResult, cannot, edges, failed, guest, javascript, shell, task, test_step, torture};
 use CiCheck::{Always, ByProduct, Heavy, Scaled};
 use clap::builder::PossibleValuesParser;
-use std::ffi::OsStr;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
@@ -26,16 +26,17 @@ enum CiCheck {
     ByProduct(fn(&[Product]) -> TaskResult),
     /// Only with `--all`, or if it is chosen.
     Heavy(fn() -> TaskResult),
-    /// `light` on the build of the tests, and with `--all` the `full` check on the release builds.
+    /// `light`, which needs no release build, and with `--all` the `full` check.
     Scaled { light: fn() -> TaskResult, full: fn() -> TaskResult },
 }
 
-/// The step that begins in idle time, because no step before it needs its results.
-const RELEASE_BUILDS: &str = "release-builds";
+/// The steps that only compile, each in a build directory of its own. They begin at once in idle time, which the other steps
+/// leave while they wait or use one processor. So the time of such a step is only that of its rest.
+const BEGUN_EARLY: [&str; 3] = ["clippy", "clippy-examples", "release-builds"];
 
 /// The steps: cheap checks first.
 ///
-/// Without `--all` they use only the build of the tests, because a first run on two cores has 70 minutes, of which the
+/// Without `--all` they use only the build of the tests, because a first run on two cores has 50 minutes, of which the
 /// release builds alone would take more than ten. Steps that install or build much else are heavy for the same reason.
 const STEPS: &[CiStep] = &[
     ("format", &Product::ALL, Always(format)),
@@ -46,17 +47,17 @@ const STEPS: &[CiStep] = &[
     ("alerts", &[Protocols, Store], Always(crate::alerts::in_ci)),
     ("book", &Product::ALL, Always(crate::book::in_ci)),
     ("golden", &Product::ALL, Always(|| task("golden"))),
-    ("clippy", &Product::ALL, Always(clippy)),
     ("packages", &Product::ALL, Always(packages)),
     ("tests", &Product::ALL, ByProduct(test_step::run)),
     ("torture", &[Store], Always(torture::short)),
     ("campaign", &[Store], Always(|| campaign(Flavour::DEBUG, 1_000))),
     ("executables", &[Programs], Always(crate::executables::in_ci)),
     ("correct", &[Programs], Always(crate::correct::in_ci)),
+    ("api-docs", &Product::ALL, Heavy(api_docs)),
     ("roots", &[Programs], Heavy(crate::roots::in_ci)),
     ("compose", &[Programs], Heavy(crate::compose::in_ci)),
     ("raft-tutorial", &[Protocols], Heavy(|| task("raft-tutorial"))),
-    (RELEASE_BUILDS, &[Store, Programs], Heavy(build_release)),
+    ("release-builds", &[Store, Programs], Heavy(build_release)),
     (
         "determinism",
         &[Store],
@@ -72,7 +73,14 @@ const STEPS: &[CiStep] = &[
         &[Programs],
         Scaled { light: || tutorial::in_ci(Flavour::DEBUG), full: || tutorial::in_ci(Flavour::USUAL) },
     ),
-    ("traces", &[Store], Scaled { light: || on_test_build("traces --seeds 0..20"), full: || task("traces") }),
+    ("clippy", &Product::ALL, Always(clippy)),
+    (
+        "clippy-examples",
+        WITH_EXAMPLES,
+        Scaled { light: || task("examples --changed"), full: || task("examples") },
+    ),
+    ("service", &[Programs], Heavy(|| task("readme service"))),
+    ("traces", &[Store], Heavy(|| task("traces"))),
     ("release-campaign", &[Store], Heavy(|| campaign(Flavour::USUAL, 5_000))),
     ("explore", &[Store], Heavy(|| task("explore"))),
     ("guest", &[Store], Heavy(guest::short)),
@@ -86,9 +94,6 @@ const STEPS: &[CiStep] = &[
 
 /// The products that have examples outside the root workspace.
 const WITH_EXAMPLES: &[Product] = &[Protocols, Programs];
-
-/// The task that lints the changed examples. It only computes, so it runs while the steps wait or use one processor.
-const LINT_OF_EXAMPLES: &str = "examples --changed";
 
 /// The checks and tests that did not run, each with its reason.
 static LEFT_OUT: Mutex<Vec<String>> = Mutex::new(Vec::new());
@@ -141,6 +146,23 @@ impl CiArgs {
             self.products().iter().any(|product| concerned.contains(product))
         }
     }
+
+    /// Returns the steps to run, and notes those that are left out.
+    fn steps(&self) -> Vec<CiStep> {
+        let mut selected = Vec::new();
+        for &step @ (name, concerned, check) in STEPS {
+            if !self.selects(name, concerned) {
+                if !self.names_steps() {
+                    leave_out(format!("{name}: it checks another product"));
+                }
+            } else if matches!(check, Heavy(_)) && !self.all && !self.is_named(name) {
+                leave_out(format!("{name}: add --all"));
+            } else {
+                selected.push(step);
+            }
+        }
+        selected
+    }
 }
 
 /// The elapsed time of each step that has run.
@@ -180,73 +202,57 @@ pub(crate) fn run(args: &CiArgs) -> TaskResult {
 }
 
 fn steps(args: &CiArgs, times: &mut StepTimes) -> TaskResult {
-    let lint = args
-        .selects(LINT_OF_EXAMPLES, WITH_EXAMPLES)
-        .then(|| IdleTask::start(LINT_OF_EXAMPLES))
-        .transpose()?;
-    let mut builds = (args.all && args.names.is_empty())
-        .then(|| IdleTask::start(&format!("ci {RELEASE_BUILDS}")))
-        .transpose()?;
-    for (number, &(name, concerned, check)) in (1..).zip(STEPS) {
-        if !args.selects(name, concerned) {
-            if !args.names_steps() {
-                leave_out(format!("{name}: it checks another product"));
-            }
-            continue;
+    let selected = args.steps();
+    let mut begun = BTreeMap::new();
+    if !args.names_steps() {
+        for &(name, ..) in selected.iter().filter(|step| BEGUN_EARLY.contains(&step.0)) {
+            begun.insert(name, IdleStep::start(name, args.all)?);
         }
-        if matches!(check, Heavy(_)) && !args.all && !args.is_named(name) {
-            leave_out(format!("{name}: add --all"));
-            continue;
-        }
-        eprintln!("\n== {number}/{} {name}", STEPS.len());
-        times.measure(name, || match (builds.take_if(|_| name == RELEASE_BUILDS), check) {
-            (Some(begun), _) => begun.finish(),
+    }
+    for (number, &(name, _, check)) in (1..).zip(&selected) {
+        eprintln!("\n== {number}/{} {name}", selected.len());
+        times.measure(name, || match (begun.remove(name), check) {
+            (Some(step), _) => step.finish(),
             (None, ByProduct(step)) => step(&args.products()),
             (None, Scaled { light, .. }) if !args.all => light(),
             (None, Always(step) | Heavy(step) | Scaled { full: step, .. }) => step(),
         })?;
     }
-    lint.map_or(Ok(()), |lint| times.measure("the rest of the lint of examples", || lint.finish()))
+    Ok(())
 }
 
-/// Runs a task that takes `--binary` with the build of the tests.
-fn on_test_build(line: &str) -> TaskResult {
-    let binary = build(Flavour::DEBUG)?;
-    let words = line.split(' ').map(OsStr::new);
-    crate::task_with(words.chain([OsStr::new("--binary"), binary.path.as_os_str()]))
-}
-
-/// A task in a process of the lowest priority, with its output in a file.
-struct IdleTask {
-    name: String,
+/// A step in a process of the lowest priority, with its output in a file.
+struct IdleStep {
+    name: &'static str,
     process: Child,
     log: PathBuf,
 }
 
-impl IdleTask {
-    fn start(name: &str) -> TaskResult<Self> {
-        let log = shell::target().join(format!("xtask/{}.log", name.replace(' ', "")));
+impl IdleStep {
+    fn start(name: &'static str, is_full: bool) -> TaskResult<Self> {
+        let log = shell::target().join(format!("xtask/{name}.log"));
         shell::write(&log, "")?;
         let spawn = || -> io::Result<Child> {
             let file = File::create(&log)?;
             let mut nice = shell::command("nice");
-            nice.args(["-n", "19"]).arg(std::env::current_exe()?).args(name.split(' '));
+            nice.args(["-n", "19"]).arg(std::env::current_exe()?).args(["ci", name]);
+            nice.args(is_full.then_some("--all"));
             nice.stdout(file.try_clone()?).stderr(file).spawn()
         };
         let process = spawn().or_else(|error| cannot(format!("`{name}` cannot be started: {error}")))?;
-        Ok(IdleTask { name: name.to_owned(), process, log })
+        Ok(IdleStep { name, process, log })
     }
 
-    /// Waits for the task, and prints its output.
+    /// Waits for the step, and prints its output.
     fn finish(mut self) -> TaskResult {
         let status =
             self.process.wait().or_else(|error| cannot(format!("cannot wait for a task: {error}")))?;
-        eprintln!("\n== {}\n{}", self.name, shell::read(&self.log)?);
+        eprintln!("{}", shell::read(&self.log)?);
         if status.success() { Ok(()) } else { failed(format!("`{}` ended with {status}", self.name)) }
     }
 }
 
-impl Drop for IdleTask {
+impl Drop for IdleStep {
     fn drop(&mut self) {
         let _ = self.process.kill().and_then(|()| self.process.wait());
     }
@@ -271,25 +277,33 @@ fn format() -> TaskResult {
 
 fn clippy() -> TaskResult {
     component("clippy", "clippy")?;
-    let arguments = ["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"];
-    shell::run(shell::cargo().args(arguments))?;
-    // No crate of the workspace enables this feature.
-    let send = ["check", "--quiet", "--locked", "-p", "seedfast-core", "--features", "send"];
-    shell::run(shell::cargo().args(send))?;
-    // The workspace enables all that programs need, so only these builds have the code that takes its place.
-    let production = "-p example-raft --example readme";
-    for selection in ["-p seedfast-protocol --features sim", "-p seedfast --features contracts", production] {
+    let selections = [
+        "--workspace --all-targets",
+        // No crate of the workspace enables this feature.
+        "-p seedfast-core --features send",
+        // The workspace enables all that programs need, so only these builds have the code that takes its place.
+        "--no-default-features -p seedfast-protocol --features sim",
+        "--no-default-features -p seedfast --features contracts",
+        "--no-default-features -p example-raft --example readme",
+    ];
+    for selection in selections {
         let mut cargo = shell::cargo();
-        cargo.args(["clippy", "--quiet", "--locked", "--no-default-features"]).args(selection.split(' '));
+        // Cargo locks a build directory, which would keep the other steps waiting.
+        cargo.env("CARGO_TARGET_DIR", shell::target().join("lint"));
+        cargo.args(["clippy", "--quiet", "--locked"]).args(selection.split(' '));
         shell::run(cargo.args(["--", "-D", "warnings"]))?;
     }
     Ok(())
 }
 
-/// Packs every crate that is published, and builds the documentation as docs.rs would. The other steps compile the same
-/// files, so the packages are not built again.
+/// Packs every crate that is published. The other steps compile the same files, so the packages are not built again.
 fn packages() -> TaskResult {
-    crate::release::published::unpack(shell::root(), crate::newcomer::empty_directory("packages")?.path())?;
+    crate::release::published::unpack(shell::root(), crate::newcomer::empty_directory("packages")?.path())
+        .map(drop)
+}
+
+/// Builds the documentation as docs.rs would.
+fn api_docs() -> TaskResult {
     let mut doc = shell::cargo();
     doc.args(["doc", "--quiet", "--locked", "--workspace", "--lib", "--no-deps"])
         .env("RUSTDOCFLAGS", "-D warnings");
@@ -332,9 +346,11 @@ mod tests {
         let selected = |names: &[&str]| -> Vec<&str> {
             let names = names.iter().map(|name| (*name).to_owned()).collect();
             let args = CiArgs { names, all: false, build_seconds: None };
-            STEPS.iter().filter(|step| args.selects(step.0, step.1)).map(|step| step.0).collect()
+            args.steps().iter().map(|step| step.0).collect()
         };
-        assert_eq!(selected(&[]).len(), STEPS.len());
+        assert_eq!(selected(&[]).len(), STEPS.iter().filter(|step| !matches!(step.2, Heavy(_))).count());
+        assert_eq!(selected(&["traces"]), ["traces"]);
+        assert!(BEGUN_EARLY.iter().all(|name| selected(&[name]) == [*name]));
         assert_eq!(selected(&["protocols", "store", "programs"]), selected(&[]));
         assert_eq!(selected(&["torture", "protocols", "tests"]), ["tests", "torture"]);
         let store = selected(&["store"]);

@@ -59,8 +59,8 @@ impl ExamplePackage {
 pub(crate) fn run(only_changed: bool, runs_tests: bool) -> TaskResult {
     let mut examples = Vec::new();
     for example in shell::members(MANIFEST)?.iter().map(ExamplePackage::of) {
-        if only_changed && last_release::has_same_build(&example.folder)? {
-            println!("left out: {}, which is as in the last release", example.folder);
+        if only_changed && last_release::has_same_code(&example.folder) {
+            println!("left out: {}, whose code is as in the last release", example.folder);
         } else {
             examples.push(example);
         }

@@ -38,9 +38,10 @@ pub(crate) fn text() -> TaskResult<String> {
 }
 
 /// Checks the README as a step of CI, which has built this flavour of the simulator, and the server only for tests.
+/// The service compiles the simulator once more, so it is a heavy step of its own.
 pub(crate) fn in_ci(flavour: Flavour) -> TaskResult {
     let for_tests = build(Flavour::DEBUG)?.path;
-    let mut parts = vec![ReadmePart::Service, ReadmePart::Campaigns, ReadmePart::New];
+    let mut parts = vec![ReadmePart::Campaigns, ReadmePart::New];
     match replicas::prepare() {
         Ok(()) => parts.push(ReadmePart::Local),
         Err(why) => ci::leave_out(format!("the tutorial of the replicated core: {why}")),
