@@ -1,6 +1,6 @@
 //! Everything that CI runs, in order.
 
-use crate::campaign::{Flavour, SimulatorProgram, build, build_program, build_release};
+use crate::campaign::{Flavour, SimulatorProgram, build_program, build_release};
 use crate::newcomer::{readme, tutorial};
 use crate::products::Product::{self, Programs, Protocols, Store};
 use crate::{TaskResult, cannot, edges, failed, guest, javascript, shell, task, test_step, torture};
