@@ -26,8 +26,8 @@ impl ClockCopy {
     }
 }
 
-/// What a scene requires of a run beyond its schedule. The host has it, so a scene that wraps another forwards it with
-/// [`Scene::process_host`].
+/// What a scene requires of a run beyond its schedule. Only a scene with a
+/// [host](crate::NodeStarts::process_host) needs these.
 #[derive(Clone, Copy, Default)]
 pub struct HostedRunOptions {
     /// Whether the conditions of links and disks at time zero apply to what the first turns send and write. Plans up to
@@ -37,7 +37,7 @@ pub struct HostedRunOptions {
     pub vacant_ids: PeerSet,
     /// Whether the final checks read the clocks of the nodes, although no turn needs them.
     pub needs_final_time: bool,
-    /// Whether a turn may [take rare branches](Scene::take_branch).
+    /// Whether a turn may [take rare branches](crate::ScheduleSteering::take_branch).
     pub has_rare_branches: bool,
 }
 
@@ -69,9 +69,14 @@ impl dyn ProcessHost {
     }
 }
 
+/// Returns the host of a scene's processes, if it has one.
+pub(crate) fn process_host(scene: &mut dyn Scene) -> Option<Rc<dyn ProcessHost>> {
+    scene.starts()?.process_host()
+}
+
 /// Runs a part of the world where the scene wants it.
 pub(crate) fn hosted<T>(scene: &mut dyn Scene, work: impl FnOnce(&mut dyn Scene) -> T) -> T {
-    match scene.process_host() {
+    match process_host(scene) {
         Some(host) => host.call(|| work(scene)),
         None => work(scene),
     }

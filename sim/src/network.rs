@@ -17,13 +17,14 @@ use crate::context::{MessageInTransit, QueuedEvent, WorldContext};
 use crate::draw::{KeyedDraws, Purpose, SeedKeys};
 use crate::effects::Effect;
 use crate::faults::{AffectedLinks, FaultTable, FlappingLink};
-use crate::scene::{Scene, Violation};
-use crate::schedule::{Network, Schedule};
+use crate::scene::Violation;
+use crate::schedule::{Nanos, Network, Schedule};
 use crate::timers::NEVER;
 use crate::trace::{fate, stop};
 use intercept::{Interception, Interceptor};
 use link::{Delivery, Link, LinkDecision, damage};
 use seedfast_boundary::{Buffer, GroupId, Kind, NodeId, PeerSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// The links between all endpoints: the nodes, and after them the clients.
@@ -83,11 +84,11 @@ impl NetworkModel {
     }
 
     /// Gives the links between nodes the latencies that no fault changes.
-    pub(crate) fn set_distances(&mut self, scene: &dyn Scene) {
+    pub(crate) fn set_distances(&mut self, latencies: &BTreeMap<(u8, u8), Nanos>) {
         for from in 0..self.node_count {
             for to in 0..self.node_count {
                 self.links[from * self.endpoints + to].distance =
-                    scene.link_latency(NodeId(from as u8), NodeId(to as u8));
+                    latencies.get(&(from as u8, to as u8)).copied().unwrap_or_default();
             }
         }
     }

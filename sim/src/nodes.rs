@@ -9,7 +9,7 @@ pub use clock::WALL_EPOCH;
 pub(crate) use node::{CrashPosition, NextTurn, Node, PendingCrash};
 
 use crate::draw::{Purpose, SeedKeys};
-use crate::host::ClockCopy;
+use crate::host::{ClockCopy, process_host};
 use crate::scene::Scene;
 use crate::schedule::Schedule;
 use core::ops::{Index, IndexMut};
@@ -54,7 +54,7 @@ impl NodeTable {
         scene.before_turn(at);
         for (node, id) in self.nodes[..self.count].iter_mut().zip(0..) {
             if !std::mem::replace(&mut node.clock.is_copied, true)
-                && let Some(host) = scene.process_host()
+                && let Some(host) = process_host(scene)
             {
                 host.set_clock(NodeId(id), ClockCopy(node.clock.clone()));
             }

@@ -12,8 +12,8 @@ use seedfast_sim::evidence::Evidence;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::strike::PlannedStrike;
 use seedfast_sim::{
-    FailureRecord, Formatted, KnownFailures, Plan, PlanKey, PlanNumbers, Scenario, Scene, Schedule, Seen,
-    StormThreshold, Violation,
+    FailureRecord, Formatted, KnownFailures, Plan, PlanKey, PlanNumbers, Scenario, Scene, SceneOptions,
+    SceneReport, Schedule, ScheduleSteering, Seen, StormThreshold, Violation,
 };
 use std::collections::BTreeMap;
 use std::fmt;
@@ -259,10 +259,6 @@ impl Scene for ProcessClusterScene {
         (self.factory)(&self.setup)
     }
 
-    fn storm_threshold(&self) -> Option<StormThreshold> {
-        (!self.allows_storms).then_some(StormThreshold::Lenient)
-    }
-
     fn devices(&mut self, _node: NodeId) -> Formatted {
         vec![(Geometry::disk(CAPACITY), Vec::new())]
     }
@@ -283,6 +279,34 @@ impl Scene for ProcessClusterScene {
         self.observer.strikes.ended(node);
     }
 
+    fn healed(&mut self, at: Instant) {
+        self.observer.healed(at);
+    }
+
+    fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
+        self.failures.extend(self.observer.final_failures());
+        FailureRecord::verdict(&self.failures)
+    }
+
+    fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
+        self.observer.evidence(evidence);
+    }
+
+    fn options(&self) -> SceneOptions {
+        let storm_threshold = (!self.allows_storms).then_some(StormThreshold::Lenient);
+        SceneOptions { storm_threshold, ..SceneOptions::default() }
+    }
+
+    fn steering(&mut self) -> Option<&mut dyn ScheduleSteering> {
+        Some(self)
+    }
+
+    fn report(&mut self) -> Option<&mut dyn SceneReport> {
+        Some(self)
+    }
+}
+
+impl ScheduleSteering for ProcessClusterScene {
     fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
         self.observer.aim(at, number, strike)
     }
@@ -294,21 +318,10 @@ impl Scene for ProcessClusterScene {
     fn struck(&mut self, _at: Instant, strike: &PlannedStrike) {
         self.observer.strikes.struck(strike);
     }
+}
 
-    fn healed(&mut self, at: Instant) {
-        self.observer.healed(at);
-    }
-
-    fn finish(&mut self, _at: Instant) -> Result<(), Violation> {
-        self.failures.extend(self.observer.final_failures());
-        FailureRecord::verdict(&self.failures)
-    }
-
+impl SceneReport for ProcessClusterScene {
     fn take_failures(&mut self) -> Vec<FailureRecord> {
         std::mem::take(&mut self.failures)
-    }
-
-    fn evidence(&self, _at: Instant, evidence: &mut Evidence) {
-        self.observer.evidence(evidence);
     }
 }

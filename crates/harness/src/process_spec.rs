@@ -186,7 +186,7 @@ impl ProcessObserver {
         logged_line(seen).map(|line| self.judge.failures_by(line)).unwrap_or_default()
     }
 
-    /// Implements [`Scene::aim`](seedfast_sim::Scene::aim).
+    /// Implements [`ScheduleSteering::aim`](seedfast_sim::ScheduleSteering::aim).
     pub fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
         if let Some(lasts) = self.strikes.quiet_time(at, strike).filter(|_| self.grace == 0) {
             self.judge.quiet(at, lasts);

@@ -5,7 +5,7 @@ use seedfast::prelude::*;
 use seedfast_core::{Geometry, Instant, OperationId, SessionId};
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Cut, FailureRecord, Fault, Formatted, Loss, NamedOperation, Network,
-    Plan, Scene, Target, Timed, Violation,
+    Plan, Scene, SceneReport, Target, Timed, Violation,
 };
 
 const MILLI: u64 = 1_000_000;
@@ -148,6 +148,12 @@ impl Scene for EchoScene {
         FailureRecord::verdict(&self.failures)
     }
 
+    fn report(&mut self) -> Option<&mut dyn SceneReport> {
+        Some(self)
+    }
+}
+
+impl SceneReport for EchoScene {
     fn take_failures(&mut self) -> Vec<FailureRecord> {
         std::mem::take(&mut self.failures)
     }

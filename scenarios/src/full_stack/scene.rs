@@ -9,12 +9,14 @@ use seedfast_core::paxos::Config;
 use seedfast_core::runtime::Runtime;
 use seedfast_core::runtime::drive::Tap;
 use seedfast_core::transport::{self, HEADER, HELLO, Hello};
-use seedfast_core::{Geometry, Incarnation, Instant, NodeId, Process, Start, paxos};
+use seedfast_core::{Geometry, Incarnation, Instant, NodeId, ObservationKind, Process, Start, paxos};
 use seedfast_runtime_sim::{AsyncClient, AsyncNode};
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Damage, Formatted, Plan, Progress, RejectedRequest, Scene, Seen,
-    Violation,
+    ClientId, ClientInput, ClientOutbox, Damage, FailureRecord, Formatted, NodeKernels, NodeStarts,
+    NodeTraffic, Plan, Progress, RejectedRequest, Scene, SceneOptions, SceneReport, ScheduleSteering, Seen,
+    Violation, forward_hooks,
 };
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -170,7 +172,15 @@ fn describe(port: u16, mut bytes: &[u8]) -> Option<String> {
     (!frames.is_empty()).then(|| frames.join("; "))
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a wrapper has to route every hook")]
 impl Scene for FullStack {
+    forward_hooks!(self => self.inner.borrow_mut(); devices, replacement_devices, observe, before_turn, after_turn);
+    forward_hooks!(self => self.inner.borrow_mut(); lifecycle, power_lost, healed, impaired, finish);
+    forward_hooks!(self => self.inner.borrow(); options, reuses_operation_numbers, may_damage, focus, progress);
+    forward_hooks!(self => self.inner.borrow(); effects, evidence, history);
+    // A reference cannot outlast the borrow of the cell.
+    forward_hooks!(self => none in self.inner.borrow_mut(); steering, kernels, starts);
+
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         let (process, watch) = (self.inner.borrow_mut().process(node), self.watch.clone());
         let (nodes, limits) = (self.nodes, self.limits);
@@ -193,72 +203,22 @@ impl Scene for FullStack {
         })
     }
 
-    fn devices(&mut self, node: NodeId) -> Formatted {
-        self.inner.borrow_mut().devices(node)
-    }
-
-    fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
-        self.inner.borrow_mut().replacement_devices(node, lost)
-    }
-
-    fn may_damage(&self, damage: &Damage<'_>) -> bool {
-        self.inner.borrow().may_damage(damage)
-    }
-
     fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
         self.clients[usize::from(client.0)].turn(now, input, out);
     }
 
-    fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
-        self.inner.borrow_mut().observe(seen)
+    fn report(&mut self) -> Option<&mut dyn SceneReport> {
+        Some(self)
     }
+}
 
-    fn lifecycle(&mut self, at: Instant, node: NodeId, incarnation: Incarnation, up: bool) {
-        self.inner.borrow_mut().lifecycle(at, node, incarnation, up);
-    }
-
-    fn healed(&mut self, at: Instant) {
-        self.inner.borrow_mut().healed(at);
-    }
-
-    fn impaired(&mut self, at: Instant, node: NodeId, is: bool) {
-        self.inner.borrow_mut().impaired(at, node, is);
-    }
-
-    fn focus(&self) -> Option<NodeId> {
-        self.inner.borrow().focus()
-    }
-
-    fn progress(&self) -> Progress {
-        self.inner.borrow().progress()
-    }
-
-    fn finish(&mut self, at: Instant) -> Result<(), Violation> {
-        self.inner.borrow_mut().finish(at)
-    }
-
-    fn rejected_request(&self) -> Option<RejectedRequest> {
-        self.inner.borrow().rejected_request()
-    }
-
-    fn effects(&self) -> BTreeMap<&'static str, u64> {
-        self.inner.borrow().effects()
-    }
+#[deny(clippy::missing_trait_methods, reason = "a wrapper has to route every hook")]
+impl SceneReport for FullStack {
+    forward_hooks!(self => self.inner.borrow_mut(); traffic_counted, take_failures, collect_events);
+    forward_hooks!(self => self.inner.borrow(); rejected_request, failure_context, refusal, describe_step, events);
 
     fn export_decoder(&self) -> Option<Rc<dyn ExportDecoder>> {
         Some(Rc::new(ReplicaTraffic { has_streams: true, ..ReplicaTraffic::default() }))
-    }
-
-    fn history(&self) -> String {
-        self.inner.borrow().history()
-    }
-
-    fn events(&self) -> String {
-        self.inner.borrow().events()
-    }
-
-    fn collect_events(&mut self) {
-        self.inner.borrow_mut().collect_events();
     }
 }
 

@@ -16,11 +16,13 @@ use seedfast_core::{
     BufferMut, Geometry, GroupId, Incarnation, Input, Instant, NodeId, Now, ObservationKind, Outbox, Process,
     Range,
 };
+use seedfast_sim::evidence::Evidence;
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, Fault, Formatted, Plan, PlanNumbers, Probe,
-    Progress, RejectedRequest, Scenario, Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, ClientOutput, Damage, FailureRecord, Fault, Formatted, NodeKernels,
+    NodeStarts, NodeTraffic, Plan, PlanNumbers, Probe, Progress, RejectedRequest, Scenario, Scene,
+    SceneOptions, SceneReport, ScheduleSteering, Seen, Violation, forward_hooks,
 };
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -146,7 +148,14 @@ fn join(ranges: Formatted) -> Formatted {
     vec![(Geometry { capacity, ..geometry }, contents)]
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a wrapper has to route every hook")]
 impl Scene for GroupsScene {
+    forward_hooks!(self => each in &mut self.scenes; before_turn, lifecycle, power_lost, impaired);
+    forward_hooks!(self => each in &self.scenes; evidence);
+    forward_hooks!(self => self.scenes[self.exported]; options, reuses_operation_numbers, effects, history);
+    // The groups share the nodes, so one group could not decide for all.
+    forward_hooks!(self => none in self.scenes[0]; steering, kernels, starts);
+
     fn process(&mut self, node: NodeId) -> Box<dyn Process> {
         let processes = self.scenes.iter_mut().map(|scene| scene.process(node)).collect();
         let process = Box::new(Labelling { groups: Groups::new(GroupId(0), processes), frames: 0 });
@@ -194,17 +203,9 @@ impl Scene for GroupsScene {
         Ok(())
     }
 
-    fn lifecycle(&mut self, at: Instant, node: NodeId, incarnation: Incarnation, up: bool) {
-        self.scenes.iter_mut().for_each(|scene| scene.lifecycle(at, node, incarnation, up));
-    }
-
     fn healed(&mut self, at: Instant) {
         self.scenes.iter_mut().for_each(|scene| scene.healed(at));
         self.addresses.iter().for_each(AddressBook::complete);
-    }
-
-    fn impaired(&mut self, at: Instant, node: NodeId, is: bool) {
-        self.scenes.iter_mut().for_each(|scene| scene.impaired(at, node, is));
     }
 
     fn focus(&self) -> Option<NodeId> {
@@ -224,6 +225,22 @@ impl Scene for GroupsScene {
             .try_for_each(|group| self.scenes[group].finish(at).map_err(|found| self.blame(group, found)))
     }
 
+    fn after_turn(&mut self, node: NodeId, process: &dyn Process) -> Result<(), Violation> {
+        (0..self.scenes.len()).try_for_each(|group| {
+            self.scenes[group].after_turn(node, process).map_err(|found| self.blame(group, found))
+        })
+    }
+
+    fn report(&mut self) -> Option<&mut dyn SceneReport> {
+        Some(self)
+    }
+}
+
+#[deny(clippy::missing_trait_methods, reason = "a wrapper has to route every hook")]
+impl SceneReport for GroupsScene {
+    forward_hooks!(self => each in &mut self.scenes; traffic_counted, collect_events);
+    forward_hooks!(self => self.scenes[self.exported]; take_failures, failure_context, refusal, describe_step, events);
+
     fn rejected_request(&self) -> Option<RejectedRequest> {
         let request = self.scenes[self.exported].rejected_request()?;
         Some(RejectedRequest {
@@ -232,24 +249,8 @@ impl Scene for GroupsScene {
         })
     }
 
-    fn effects(&self) -> BTreeMap<&'static str, u64> {
-        self.scenes[self.exported].effects()
-    }
-
     fn export_decoder(&self) -> Option<Rc<dyn ExportDecoder>> {
         Some(Rc::new(ReplicaTraffic { has_groups: true, ..ReplicaTraffic::default() }))
-    }
-
-    fn history(&self) -> String {
-        self.scenes[self.exported].history()
-    }
-
-    fn events(&self) -> String {
-        self.scenes[self.exported].events()
-    }
-
-    fn collect_events(&mut self) {
-        self.scenes.iter_mut().for_each(Scene::collect_events);
     }
 }
 

@@ -3,7 +3,7 @@
 use super::node::{CAST, DECIDED, ToyNode, ToyState, ToyValue};
 use super::{NODES, QUORUM, SendTiming};
 use seedfast_core::{Geometry, NodeId, ObservationKind, Process};
-use seedfast_sim::{Scene, Seen, Violation};
+use seedfast_sim::{Scene, SceneOptions, SceneReport, Seen, Violation};
 use std::collections::BTreeMap;
 
 /// Checks every vote and every decision as it is made.
@@ -102,24 +102,30 @@ impl Scene for ToyJudge {
         }
     }
 
+    fn after_turn(&mut self, node: NodeId, process: &dyn Process) -> Result<(), Violation> {
+        self.check(node, &ToyState::from_bits(process.signature()))
+    }
+
+    fn effects(&self) -> BTreeMap<&'static str, u64> {
+        BTreeMap::from([("toy-votes", self.casts), ("toy-decisions", self.decisions)])
+    }
+
+    fn options(&self) -> SceneOptions {
+        SceneOptions { checks_every_turn: true, ..SceneOptions::default() }
+    }
+
+    fn report(&mut self) -> Option<&mut dyn SceneReport> {
+        Some(self)
+    }
+}
+
+impl SceneReport for ToyJudge {
     fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {
         match (kind, bytes) {
             (CAST, [value]) => Some(format!("votes for {value}")),
             (DECIDED, [value]) => Some(format!("decides {value}")),
             _ => None,
         }
-    }
-
-    fn after_turn(&mut self, node: NodeId, process: &dyn Process) -> Result<(), Violation> {
-        self.check(node, &ToyState::from_bits(process.signature()))
-    }
-
-    fn checks_every_turn(&self) -> bool {
-        true
-    }
-
-    fn effects(&self) -> BTreeMap<&'static str, u64> {
-        BTreeMap::from([("toy-votes", self.casts), ("toy-decisions", self.decisions)])
     }
 }
 

@@ -50,13 +50,14 @@ fn a_reused_world_gives_the_same_outcome_as_a_new_one() {
 fn collecting_events_does_not_change_the_run() {
     let plan = EVERYTHING.plan(1);
     let mut scene = EVERYTHING.scene(&plan, 1).expect("a drawn plan makes sense");
-    scene.collect_events();
+    scene.report().expect("the scene exports its steps").collect_events();
     let outcome = World::new().run(1, &plan.schedule, &mut *scene, &mut NoTrace);
     assert_eq!(run(&mut World::new(), &EVERYTHING, 1), outcome);
+    let events = scene.report().expect("the scene exports its steps").events();
     for step in
         ["prepare", "promise", "propose", "accept", "decide", "apply", "restart", "crash", "start", "leader"]
     {
-        assert!(scene.events().contains(&format!("{{\"e\":\"{step}\",")), "no {step}");
+        assert!(events.contains(&format!("{{\"e\":\"{step}\",")), "no {step}");
     }
     let history = scene.history();
     for kind in ["invoke", "ok"] {

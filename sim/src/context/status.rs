@@ -84,11 +84,12 @@ impl RunStatus {
     pub(crate) fn take_failures(&mut self, scene: &mut dyn Scene) -> Vec<FailureRecord> {
         let Some(Broken { violation, .. }) = &mut self.broken else { return Vec::new() };
         // Both may have found something in the last turn, and only the earlier one counts.
-        let mut failures = [Vec::from_iter(self.record.take()), scene.take_failures()]
+        let of_scene = scene.report().map(|report| report.take_failures()).unwrap_or_default();
+        let mut failures = [Vec::from_iter(self.record.take()), of_scene]
             .into_iter()
             .find(|failures| failures.first().is_some_and(|first| first.violation() == *violation))
             .unwrap_or_else(|| vec![FailureRecord::of_sentence(&violation.invariant, &violation.what)]);
-        let context = scene.failure_context();
+        let context = scene.report().map(|report| report.failure_context()).unwrap_or_default();
         for failure in &mut failures {
             // It comes first, because a report cuts the last lines of a long remark.
             let end_of_line = failure.remark.find('\n').unwrap_or(failure.remark.len());

@@ -6,7 +6,7 @@ use super::World;
 use crate::context::QueuedEvent;
 use crate::network::LateDelivery;
 use crate::plan::description::{FaultCategory, FaultDescription, FaultRecord};
-use crate::scene::{ClientOutput, Scene};
+use crate::scene::{ClientOutput, Scene, heal_timing};
 use crate::schedule::{Fault, Loss, Nanos, Target};
 use crate::strike::operator::{OperatorStep, OperatorVerb, OperatorWork};
 use crate::strike::sentence::{AT_DEADLINE, traced_sentence};
@@ -15,7 +15,21 @@ use crate::trace::codec::commands::strike_command;
 use crate::triggers::AwaitedClass;
 use seedfast_boundary::NodeId;
 
+/// Whether a fault keeps within the assumptions of the scene.
+pub(super) fn tolerates(scene: &mut dyn Scene, fault: &Fault) -> bool {
+    scene.steering().is_none_or(|steering| steering.tolerates(fault))
+}
+
+fn take_operator_work(scene: &mut dyn Scene) -> OperatorWork {
+    scene.steering().map(|steering| steering.take_operator_work()).unwrap_or_default()
+}
+
 impl World {
+    /// Announces a fault to the scene, and returns whether it may begin now.
+    pub(super) fn announce_fault(&self, scene: &mut dyn Scene) -> bool {
+        heal_timing(scene).is_none_or(|timing| timing.begin_fault(self.cx.instant()))
+    }
+
     /// Offers a strike whose time has come to the scene.
     pub(super) fn aim(&mut self, number: u32, strike: &PlannedStrike, scene: &mut dyn Scene) {
         if let Some(StrikeMoment { class: Some(class), delay, wait_max, .. }) = strike.moment {
@@ -33,7 +47,11 @@ impl World {
         }
         // A command that an action starts may ask for a quiet stretch.
         self.faults.polls_scene |= matches!(strike.effect, StrikeEffect::Action { .. });
-        match scene.aim(self.cx.instant(), number, strike) {
+        let node = match scene.steering() {
+            Some(steering) => steering.aim(self.cx.instant(), number, strike),
+            None => Some(NodeId(strike.node)),
+        };
+        match node {
             Some(node) => self.execute_strike(number, node, scene),
             None => self.faults.polls_scene = true,
         }
@@ -42,12 +60,15 @@ impl World {
     /// Takes the strikes that the scene has held back until now, and its request for a quiet stretch.
     #[cold]
     pub(super) fn release_strikes(&mut self, scene: &mut dyn Scene) {
-        if !self.has_ended() && scene.take_quiet_request() {
+        if self.rules.has_heal_timing
+            && !self.has_ended()
+            && heal_timing(scene).is_some_and(|timing| timing.take_quiet_request())
+        {
             self.end_faults(scene);
             self.start_all(scene);
         }
         while !self.has_ended()
-            && let Some((number, node)) = scene.due_strike()
+            && let Some((number, node)) = scene.steering().and_then(|steering| steering.due_strike())
         {
             let moment = self.faults.get(number).strike().and_then(|strike| strike.moment.as_ref());
             match moment.map_or(0, |moment| moment.delay) {
@@ -70,7 +91,7 @@ impl World {
             FaultCategory::Disturbance | FaultCategory::Byzantine => true,
             FaultCategory::Operator | FaultCategory::Heal => false,
         };
-        if (is_fault && !scene.begin_fault(self.cx.instant())) || !scene.tolerates(&strike.clone().into()) {
+        if (is_fault && !self.announce_fault(scene)) || !tolerates(scene, &strike.clone().into()) {
             return;
         }
         if is_outage {
@@ -85,7 +106,9 @@ impl World {
             traced_sentence(&strike)
         };
         self.record_fault(description.record, number, node.0, &text);
-        scene.struck(self.cx.instant(), &strike);
+        if let Some(steering) = scene.steering() {
+            steering.struck(self.cx.instant(), &strike);
+        }
         match &strike.effect {
             StrikeEffect::Faults(_) => {
                 strike.effect.parts().into_iter().for_each(|part| self.execute_fault(number, part, scene));
@@ -102,7 +125,7 @@ impl World {
             StrikeEffect::Wipe { lasts } => {
                 self.crash(node.0.into(), Loss::Power, Some(*lasts), 0, scene);
                 self.storage.replace_devices(node.0.into(), scene, &mut self.cx);
-                self.assist_operator(scene.take_operator_work(), *lasts);
+                self.assist_operator(take_operator_work(scene), *lasts);
             }
             StrikeEffect::Operator(step) if step.is_restart() => self.restart_for_operator(node, step, scene),
             StrikeEffect::Operator(step) => {
@@ -111,7 +134,7 @@ impl World {
                         .iter()
                         .for_each(|&node| self.crash(node.into(), Loss::Process, None, 0, scene));
                 }
-                self.assist_operator(scene.take_operator_work(), step.delay.unwrap_or_default());
+                self.assist_operator(take_operator_work(scene), step.delay.unwrap_or_default());
             }
             StrikeEffect::Upgrade { lasts, .. } => {
                 self.crash(node.0.into(), Loss::Process, Some(*lasts), 0, scene)
@@ -149,7 +172,8 @@ impl World {
     /// Records the rare branches that the last turn has taken, as if triggers had fired those that the plan lacks.
     #[cold]
     pub(super) fn record_branches(&mut self, scene: &mut dyn Scene) {
-        while let Some((listed, strike)) = scene.take_branch() {
+        let Some(steering) = scene.steering() else { return };
+        while let Some((listed, strike)) = steering.take_branch() {
             let (number, text) = match listed {
                 Some(number) => (number, traced_sentence(&strike)),
                 None => (self.faults.add(strike.clone().into()), strike_command(&strike)),
@@ -171,7 +195,7 @@ impl World {
         if self.nodes[n].is_up() {
             self.crash(n, Loss::Process, Some(step.delay.unwrap_or_default()), 0, scene);
         }
-        if let Some(copy) = scene.take_operator_work().copies
+        if let Some(copy) = take_operator_work(scene).copies
             && let Some(grown) = copy(self.storage.view(n))
         {
             self.storage.exchange_devices(n, self.nodes[n].incarnation(), &grown, &mut self.cx);

@@ -4,7 +4,7 @@ use super::World;
 use crate::context::{MessageInTransit, QueuedEvent, StreamPayload};
 use crate::effects::Effect;
 use crate::rdma::{RdmaEnds, RemoteEvent};
-use crate::scene::Scene;
+use crate::scene::{Scene, heal_timing};
 use crate::schedule::{Loss, Nanos};
 use crate::storage::{FinishedOperation, Milestone};
 use crate::trace::encode::Carried;
@@ -36,7 +36,11 @@ impl World {
             QueuedEvent::Fault(number) => self.inject_fault(number, scene),
             QueuedEvent::FaultEnd(number) => self.fault_ends(number, scene),
             QueuedEvent::StrikeDeadline(number) => self.execute_overdue(number, scene),
-            QueuedEvent::ClocksSettled => scene.clocks_settled(self.cx.instant()),
+            QueuedEvent::ClocksSettled => {
+                if let Some(timing) = heal_timing(scene) {
+                    timing.clocks_settled(self.cx.instant());
+                }
+            }
             QueuedEvent::DelayedStrike { node, number, heals } => {
                 if heals == self.faults.heals() {
                     self.execute_strike(number, NodeId(node), scene);

@@ -9,7 +9,7 @@
 
 use super::{CLUSTER, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
 use crate::class::EventClass;
-use crate::host::ProcessCreation;
+use crate::host::{ProcessCreation, process_host};
 use crate::nodes::{NextTurn, Node};
 use crate::scene::{Scene, Violation};
 use crate::schedule::Loss;
@@ -21,14 +21,14 @@ impl World {
     #[cold]
     pub(super) fn start(&mut self, n: usize, scene: &mut dyn Scene) {
         let id = NodeId(n as u8);
-        if !self.nodes[n].may_start() || scene.is_switched_off(id) {
+        if !self.nodes[n].may_start() || scene.starts().is_some_and(|starts| starts.is_switched_off(id)) {
             return;
         }
-        if let Some(devices) = scene.sabotaged_devices(id) {
+        if let Some(devices) = scene.starts().and_then(|starts| starts.sabotaged_devices(id)) {
             self.storage.swap_devices(n, self.nodes[n].incarnation(), &devices, &mut self.cx);
         }
         self.cx.status.attribute_panics(Some(id.0));
-        let process = match scene.process_host() {
+        let process = match process_host(scene) {
             Some(host) => {
                 let creation = ProcessCreation {
                     now: self.nodes.read_clocks(n, self.cx.now()),
@@ -182,17 +182,20 @@ impl World {
         {
             self.cx.violate(violation);
         }
-        self.wake_nodes(scene);
+        if self.rules.has_kernels {
+            self.wake_nodes(scene);
+        }
     }
 
     pub(super) fn wake_nodes(&mut self, scene: &mut dyn Scene) {
-        if let Some(node) = scene.next_unpowered() {
+        let Some(kernels) = scene.kernels() else { return };
+        if let Some(node) = kernels.next_unpowered() {
             let n = usize::from(node.0);
             // A node that is down keeps its time of restart. The crash ends with this function, and so reaches the next.
             let restart_after = self.nodes[n].is_up().then_some(0);
             return self.crash(n, Loss::Power, restart_after, 0, scene);
         }
-        for node in scene.take_woken().iter() {
+        for node in kernels.take_woken().iter() {
             self.nodes[usize::from(node.0)].wake(&mut self.cx);
         }
     }

@@ -7,6 +7,7 @@ mod determinism;
 mod deviations;
 mod disk_faults;
 mod golden;
+mod hooks;
 mod impairments;
 mod media_faults;
 mod media_mix;

@@ -6,6 +6,7 @@ use crate::run::execute;
 use seedfast_boundary::{Kind, LIBRARY_LINE, NodeId, ObservationKind, OperationId, Process, one_line};
 use seedfast_sim::trace::Actor;
 use seedfast_sim::{DescribedWrite, Plan, Scenario, Scene};
+use std::cell::RefCell;
 use std::collections::HashMap;
 
 /// Maximum number of characters of a request, a response, a step or a write.
@@ -15,7 +16,7 @@ const MAX_VALUE_WIDTH: usize = 400;
 #[derive(Default)]
 pub(crate) struct Descriptions {
     processes: Vec<Box<dyn Process>>,
-    scene: Option<Box<dyn Scene>>,
+    scene: Option<RefCell<Box<dyn Scene>>>,
     /// By the index of the turn that submitted them.
     writes: HashMap<(u64, OperationId), String>,
     library_lines: HashMap<u64, Vec<String>>,
@@ -29,7 +30,7 @@ impl Descriptions {
         let nodes = if scenario.executor().is_some() { 1 } else { plan.schedule.nodes };
         // The failure that is shown may be a panic of a constructor.
         let processes = (0..nodes).map_while(|node| quietly(|| scene.process(NodeId(node))).ok()).collect();
-        Descriptions { scene: Some(scene), ..Self::of_processes(processes) }
+        Descriptions { scene: Some(RefCell::new(scene)), ..Self::of_processes(processes) }
     }
 
     /// Uses the descriptions of one process for each node.
@@ -91,7 +92,8 @@ impl Descriptions {
     }
 
     pub(crate) fn of_step(&self, kind: u8, bytes: &[u8]) -> Option<String> {
-        let text = self.scene.as_ref()?.describe_step(ObservationKind(kind), bytes)?;
+        let mut scene = self.scene.as_ref()?.borrow_mut();
+        let text = scene.report()?.describe_step(ObservationKind(kind), bytes)?;
         Some(clipped(&one_line(&text), MAX_VALUE_WIDTH))
     }
 

@@ -54,7 +54,7 @@ fn run_scene(
     on_stack_of(scenario, request.seed, request.plan, || {
         let mut scene = scene(scenario, request.seed, request.plan)?;
         let output = run_plan(world, request, branch, &mut *scene, sink);
-        match scene.refusal() {
+        match scene.report().and_then(|report| report.refusal()) {
             Some(why) => Err(refused(scenario, request.seed, &why)),
             None => Ok(output),
         }

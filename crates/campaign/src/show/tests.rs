@@ -25,10 +25,12 @@ fn example(name: &str, seed: u64, most: usize) -> Example {
     let scenario = scenario(name);
     let plan: Plan = scenario.plan(seed);
     let mut scene = execute::scene(scenario, seed, &plan).expect("a valid plan");
-    scene.collect_events();
+    if let Some(report) = scene.report() {
+        report.collect_events();
+    }
     let mut memory = Memory::default();
     let outcome = World::new().run(seed, &plan.schedule, &mut *scene, &mut memory);
-    let lines = scene.events();
+    let lines = scene.report().map(|report| report.events()).unwrap_or_default();
     let words = Descriptions::of(scenario, seed, &plan);
     let picture = Picture::of(
         &RunResults {

@@ -155,7 +155,7 @@ impl StrikeTracker {
         choose(&self.roles, strike, PeerSet::default(), None)
     }
 
-    /// Implements [`Scene::aim`](seedfast_sim::Scene::aim).
+    /// Implements [`ScheduleSteering::aim`](seedfast_sim::ScheduleSteering::aim).
     pub fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
         if matches!(strike.effect, StrikeEffect::Quiet { .. }) {
             self.cancel();
@@ -175,7 +175,7 @@ impl StrikeTracker {
         None
     }
 
-    /// Implements [`Scene::due_strike`](seedfast_sim::Scene::due_strike).
+    /// Implements [`ScheduleSteering::due_strike`](seedfast_sim::ScheduleSteering::due_strike).
     pub fn due_strike(&mut self) -> Option<(u32, NodeId)> {
         self.due.pop_front()
     }
@@ -188,7 +188,7 @@ impl StrikeTracker {
         self.due.clear();
     }
 
-    /// Implements [`Scene::struck`](seedfast_sim::Scene::struck).
+    /// Implements [`ScheduleSteering::struck`](seedfast_sim::ScheduleSteering::struck).
     pub fn struck(&mut self, strike: &PlannedStrike) {
         let Some(&position) = self.positions.get(&strike.rule) else { return };
         let rule = &mut self.rules[position];

@@ -45,7 +45,7 @@ use seedfast_core::{
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
     Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Plan, Progress,
-    RejectedRequest, Scene, Seen, Violation,
+    RejectedRequest, Scene, SceneReport, Seen, Violation,
 };
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -409,10 +409,6 @@ impl Scene for PaxosScene {
         self.judge_history()
     }
 
-    fn rejected_request(&self) -> Option<RejectedRequest> {
-        self.ledger.rejected.clone().or_else(|| self.replay.rejected.clone())
-    }
-
     fn effects(&self) -> BTreeMap<&'static str, u64> {
         let mut effects = BTreeMap::from([
             (CRASH, self.watch.crashes),
@@ -433,12 +429,22 @@ impl Scene for PaxosScene {
         effects
     }
 
-    fn export_decoder(&self) -> Option<Rc<dyn ExportDecoder>> {
-        Some(Rc::new(ReplicaTraffic { notation: self.ledger.history.notation, ..ReplicaTraffic::default() }))
-    }
-
     fn history(&self) -> String {
         self.ledger.history.json_lines()
+    }
+
+    fn report(&mut self) -> Option<&mut dyn SceneReport> {
+        Some(self)
+    }
+}
+
+impl SceneReport for PaxosScene {
+    fn rejected_request(&self) -> Option<RejectedRequest> {
+        self.ledger.rejected.clone().or_else(|| self.replay.rejected.clone())
+    }
+
+    fn export_decoder(&self) -> Option<Rc<dyn ExportDecoder>> {
+        Some(Rc::new(ReplicaTraffic { notation: self.ledger.history.notation, ..ReplicaTraffic::default() }))
     }
 
     fn events(&self) -> String {

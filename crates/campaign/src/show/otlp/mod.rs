@@ -60,7 +60,7 @@ pub(super) fn export(
     let (faults, arrivals) = look_ahead(case, &mut spool)?;
     let start = options.traces.start.unwrap_or(WALL_EPOCH.cast_unsigned());
     let words = Descriptions::of(scenario, seed, plan);
-    let decoder = execute::scene(scenario, seed, plan)?.export_decoder();
+    let decoder = execute::scene(scenario, seed, plan)?.report().and_then(|report| report.export_decoder());
     let rejected = RejectedOperations::of(&outcome, plan.schedule.nodes);
     let description = describe_run(case, &outcome, &faults, start);
     let summary = write_traces(path, false, |file| {

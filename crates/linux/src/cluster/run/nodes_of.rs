@@ -6,11 +6,11 @@
 use crate::cluster::run::scene::ProgramScene;
 use crate::kernel::{ProgramEvent, VIOLATION};
 use crate::platform::leave_nodes;
-use seedfast_boundary::{DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Damage, DamageKind, FailureRecord, Formatted, Progress, Scenario,
-    Scene, Seen, Violation,
+    ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, NodeKernels, NodeStarts, Progress,
+    Scenario, Scene, SceneOptions, SceneReport, ScheduleSteering, Seen, Violation, forward_hooks,
 };
 use std::collections::BTreeMap;
 
@@ -57,26 +57,12 @@ impl ProgramsAsNodes {
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a wrapper has to route every hook")]
 impl Scene for ProgramsAsNodes {
-    fn link_latency(&self, from: NodeId, to: NodeId) -> u64 {
-        self.programs.link_latency(from, to)
-    }
-
-    fn needs_time_of_turns(&self) -> bool {
-        self.programs.needs_time_of_turns()
-    }
-
-    fn before_turn(&mut self, at: Instant) {
-        self.programs.before_turn(at);
-    }
-
-    fn process(&mut self, node: NodeId) -> Box<dyn Process> {
-        self.programs.process(node)
-    }
-
-    fn devices(&mut self, node: NodeId) -> Formatted {
-        self.programs.devices(node)
-    }
+    forward_hooks!(self => self.programs; process, devices, reuses_operation_numbers, before_turn, after_turn);
+    forward_hooks!(self => self.programs; options, kernels, starts, report);
+    forward_hooks!(self => self.outer(); client, impaired);
+    forward_hooks!(self => self.outer; focus, progress, effects, history);
 
     fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
         // Its judges have to know of the loss. The program formats the new disk itself.
@@ -92,10 +78,6 @@ impl Scene for ProgramsAsNodes {
         ranges.is_some_and(|ranges| {
             ranges.into_iter().all(|range| self.outer.may_damage(&Damage { range, ..*damage }))
         })
-    }
-
-    fn client(&mut self, client: ClientId, now: Instant, input: ClientInput, out: &mut dyn ClientOutbox) {
-        self.outer().client(client, now, input, out);
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
@@ -119,28 +101,6 @@ impl Scene for ProgramsAsNodes {
         }
     }
 
-    fn checks_every_turn(&self) -> bool {
-        self.programs.checks_every_turn()
-    }
-
-    fn take_woken(&mut self) -> seedfast_boundary::PeerSet {
-        self.programs.take_woken()
-    }
-
-    fn next_unpowered(&mut self) -> Option<NodeId> {
-        self.programs.next_unpowered()
-    }
-
-    fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
-        self.programs.redraw(node, entropy);
-        self.outer().redraw(node, entropy);
-    }
-
-    fn disk_full(&mut self, node: NodeId, device: DeviceId, is: bool) {
-        self.programs.disk_full(node, device, is);
-        self.outer().disk_full(node, device, is);
-    }
-
     fn power_lost(&mut self, node: NodeId) {
         self.programs.power_lost(node);
         self.outer().power_lost(node);
@@ -151,29 +111,9 @@ impl Scene for ProgramsAsNodes {
         self.outer().healed(at);
     }
 
-    fn impaired(&mut self, at: Instant, node: NodeId, is: bool) {
-        self.outer().impaired(at, node, is);
-    }
-
-    fn focus(&self) -> Option<NodeId> {
-        self.outer.focus()
-    }
-
-    fn progress(&self) -> Progress {
-        self.outer.progress()
-    }
-
     fn finish(&mut self, at: Instant) -> Result<(), Violation> {
         self.outer().finish(at)?;
         self.programs.finish(at)
-    }
-
-    fn take_failures(&mut self) -> Vec<FailureRecord> {
-        self.programs.take_failures()
-    }
-
-    fn effects(&self) -> BTreeMap<&'static str, u64> {
-        self.outer.effects()
     }
 
     fn evidence(&self, at: Instant, evidence: &mut Evidence) {
@@ -181,7 +121,8 @@ impl Scene for ProgramsAsNodes {
         self.programs.evidence(at, evidence);
     }
 
-    fn history(&self) -> String {
-        self.outer.history()
+    // The other scenario has drawn the schedule for its own judges, so it is executed as planned.
+    fn steering(&mut self) -> Option<&mut dyn ScheduleSteering> {
+        None
     }
 }

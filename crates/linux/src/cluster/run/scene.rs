@@ -2,6 +2,7 @@
 
 mod failures;
 mod requests;
+mod steering;
 mod volumes;
 
 use crate::FileSystem;
@@ -25,13 +26,11 @@ use seedfast_boundary::{
     DeviceId, Geometry, Incarnation, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, Process,
 };
 use seedfast_harness::judges::LogJudge;
-use seedfast_harness::sampler::SECOND;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
-    Damage, FailureRecord, Fault, FaultDescription, FaultExecutor, Formatted, Nanos, Plan, Progress, Scene,
-    Seen, Violation,
+    Damage, FailureRecord, Formatted, Nanos, NodeKernels, Plan, Progress, Scene, SceneOptions, SceneReport,
+    ScheduleSteering, Seen, Violation,
 };
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -242,16 +241,6 @@ impl Scene for ProgramScene {
         is_admitted
     }
 
-    fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
-        in_kernel(node.0, || self.kernel(node).borrow_mut().redraw(entropy));
-    }
-
-    fn disk_full(&mut self, node: NodeId, device: DeviceId, is: bool) {
-        if device == DeviceId(0) {
-            self.kernel(node).borrow_mut().set_disk_full(is);
-        }
-    }
-
     fn power_lost(&mut self, node: NodeId) {
         in_kernel(node.0, || self.kernel(node).borrow_mut().lose_power());
     }
@@ -264,97 +253,8 @@ impl Scene for ProgramScene {
         }
     }
 
-    fn checks_every_turn(&self) -> bool {
-        self.kernels.iter().any(|kernel| kernel.borrow().has_shared_volumes())
-    }
-
-    fn take_woken(&mut self) -> seedfast_boundary::PeerSet {
-        std::mem::take(&mut self.progress.volumes.borrow_mut().woken)
-    }
-
-    fn next_unpowered(&mut self) -> Option<NodeId> {
-        self.unpowered_reader()
-    }
-
-    fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
-        self.healing.next_quiet = self.steering.tracker.quiet_time(at, strike).filter(|_| self.is_complete);
-        self.steering.aim(at, number, strike, &self.progress)
-    }
-
-    fn due_strike(&mut self) -> Option<(u32, NodeId)> {
-        let due = self.steering.tracker.due_strike().inspect(|_| self.steering.publish(&self.progress));
-        due.or_else(|| self.steering.due_last_strike(&self.progress))
-    }
-
-    fn take_quiet_request(&mut self) -> bool {
-        let is_requested = std::mem::take(&mut self.steering.quiet.is_new);
-        if is_requested {
-            self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_strikes());
-        }
-        is_requested
-    }
-
-    fn begin_fault(&mut self, at: Instant) -> bool {
-        if self.ending.is_in_epilogue() {
-            return false;
-        }
-        let is_quiet = at.as_nanos() < self.steering.quiet.until && !self.progress.recovery.is_healed.get();
-        self.progress.strikes.is_quiet.set(is_quiet);
-        if !is_quiet {
-            self.healing.has_faults = true;
-            self.progress.recovery.has_had_fault.set(true);
-            self.watch.fault_begins(at.as_nanos(), &self.kernels);
-        }
-        !is_quiet
-    }
-
-    fn tolerates(&mut self, fault: &Fault) -> bool {
-        let Some(strike) = fault.strike() else { return true };
-        !self.ending.is_in_epilogue() && self.steering.admits(strike, &self.progress)
-    }
-
-    fn struck(&mut self, at: Instant, strike: &PlannedStrike) {
-        if strike.delays_heal {
-            let background = self.servers().map(|node| self.progress.recovery.costs.background(node)).sum();
-            let warm_up = self.settings.supervision.warm_up;
-            self.healing.begin_outage(at, strike.lasts().unwrap_or_default(), warm_up, background);
-        }
-        if let StrikeEffect::Action { action, lasts } = &strike.effect {
-            self.kernel(NodeId(strike.node)).borrow_mut().accept_action(action, *lasts);
-        }
-        if let StrikeEffect::Quiet { .. } = strike.effect {
-            return self.kernels.iter().for_each(|kernel| kernel.borrow_mut().end_strikes());
-        }
-        match FaultDescription::of_effect(&strike.effect).executor {
-            FaultExecutor::World => self.steering.tracker.struck(strike),
-            // It counts only once the kernel has found its file, program, connection or thread.
-            FaultExecutor::Kernel(_) => {}
-            // Only a protocol has these.
-            FaultExecutor::Scene(_) => {}
-        }
-    }
-
-    fn link_latency(&self, from: NodeId, to: NodeId) -> Nanos {
-        self.steering.latencies.get(&(from.0, to.0)).copied().unwrap_or_default()
-    }
-
-    fn needs_time_of_turns(&self) -> bool {
-        self.settings.supervision.tolerance.tolerates_panics_until > 0
-    }
-
     fn before_turn(&mut self, at: Instant) {
         self.progress.excuses.true_time.set(at.as_nanos());
-    }
-
-    fn postpone_heal(&mut self, at: Instant) -> Option<Instant> {
-        let has_client =
-            self.progress.unfinished.borrow().iter().any(|(_, role)| *role == ProgramRole::Client);
-        let is_alone = !has_client && self.servers().count() == 1;
-        self.healing.postpone(at, &self.progress.recovery.costs.outage, is_alone)
-    }
-
-    fn end_of_backoff(&self) -> Option<Instant> {
-        self.healing.end_of_backoff()
     }
 
     fn healed(&mut self, at: Instant) {
@@ -373,37 +273,6 @@ impl Scene for ProgramScene {
             judge.postpone_deadlines(settled);
         }
         self.lines.evaluate_early_end();
-    }
-
-    fn undoes_clock_steps(&self) -> bool {
-        true
-    }
-
-    fn clock_steps_undone(&mut self, at: Instant, spread: Nanos) {
-        self.healing.clock_spread = spread;
-        let lasts = self.healing.next_quiet.take().and_then(|lasts| lasts.checked_sub(spread));
-        if let (Some(judge), Some(lasts)) = (&mut self.lines.rules, lasts) {
-            judge.quiet(Instant::from_nanos(at.as_nanos() + spread), lasts);
-        }
-    }
-
-    fn clocks_settled(&mut self, at: Instant) {
-        self.progress.recovery.has_settled.set(self.healing.has_settled(at));
-    }
-
-    fn later_end(&mut self, at: Instant) -> Option<Instant> {
-        if self.drivers.suites.iter().any(|suite| suite.is_running()) {
-            return Some(Instant::from_nanos(at.as_nanos() + self.healing.patience().max(SECOND)));
-        }
-        // Waiting out wrong clocks can take many times as long as the rest of a run.
-        if !self.has_reason_to_settle() {
-            return None;
-        }
-        if at >= self.healing.end() && self.had_time() && !self.progress.unfinished.borrow().is_empty() {
-            self.progress.findings.has_late_clients.set(true);
-            self.healing.grant_overtime(self.settings.supervision.overtime);
-        }
-        Some(self.healing.end())
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {
@@ -463,10 +332,6 @@ impl Scene for ProgramScene {
         self.conclude(failures)
     }
 
-    fn take_failures(&mut self) -> Vec<FailureRecord> {
-        std::mem::take(&mut self.failures)
-    }
-
     fn effects(&self) -> BTreeMap<&'static str, u64> {
         let board = &self.progress.strikes;
         let counts = [
@@ -493,5 +358,52 @@ impl Scene for ProgramScene {
 
     fn history(&self) -> String {
         self.lines.history.json_lines()
+    }
+
+    fn options(&self) -> SceneOptions {
+        SceneOptions {
+            needs_time_of_turns: self.settings.supervision.tolerance.tolerates_panics_until > 0,
+            checks_every_turn: self.kernels.iter().any(|kernel| kernel.borrow().has_shared_volumes()),
+            storm_threshold: None,
+            link_latencies: self.steering.latencies.clone(),
+        }
+    }
+
+    fn steering(&mut self) -> Option<&mut dyn ScheduleSteering> {
+        Some(self)
+    }
+
+    fn kernels(&mut self) -> Option<&mut dyn NodeKernels> {
+        Some(self)
+    }
+
+    fn report(&mut self) -> Option<&mut dyn SceneReport> {
+        Some(self)
+    }
+}
+
+impl NodeKernels for ProgramScene {
+    fn disk_full(&mut self, node: NodeId, device: DeviceId, is: bool) {
+        if device == DeviceId(0) {
+            self.kernel(node).borrow_mut().set_disk_full(is);
+        }
+    }
+
+    fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
+        in_kernel(node.0, || self.kernel(node).borrow_mut().redraw(entropy));
+    }
+
+    fn take_woken(&mut self) -> seedfast_boundary::PeerSet {
+        std::mem::take(&mut self.progress.volumes.borrow_mut().woken)
+    }
+
+    fn next_unpowered(&mut self) -> Option<NodeId> {
+        self.unpowered_reader()
+    }
+}
+
+impl SceneReport for ProgramScene {
+    fn take_failures(&mut self) -> Vec<FailureRecord> {
+        std::mem::take(&mut self.failures)
     }
 }

@@ -1,14 +1,16 @@
-//! The faults of one run: which of them the statements admit, and those that only the scene can execute.
+//! The faults of one run: which of them the statements admit, those that only the scene can execute, and how long the
+//! run continues after them.
 
 use super::byzantine::ByzantineNode;
 use super::focus;
 use super::messaging::change_link_timeout;
+use super::operator::OperatedCluster;
 use super::scene::ProtocolScene;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
-    FailureRecord, Fault, FaultCategory, FaultDescription, FaultExecutor, OperatorVerb, Scene, SceneStrike,
-    Violation,
+    FailureRecord, Fault, FaultCategory, FaultDescription, FaultExecutor, OperatorVerb, OperatorWork, Scene,
+    SceneStrike, ScheduleSteering, Violation,
 };
 
 impl ProtocolScene {
@@ -113,5 +115,55 @@ impl ProtocolScene {
             let is_changing = false;
             clients.follow(self.definition.servers(honest), is_changing);
         }
+    }
+}
+
+impl ScheduleSteering for ProtocolScene {
+    fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
+        if self.operated.as_mut().is_some_and(|cluster| cluster.postpones(number, strike, &self.budget)) {
+            return None;
+        }
+        if let (StrikeEffect::Branch { .. }, Some(branches)) = (&strike.effect, &self.branches) {
+            branches.arm(number, strike);
+            return None;
+        }
+        self.observer.aim(at, number, strike)
+    }
+
+    fn due_strike(&mut self) -> Option<(u32, NodeId)> {
+        self.observer.strikes.due_strike().or_else(|| self.operated.as_mut()?.due_step(&self.budget))
+    }
+
+    fn tolerates(&mut self, fault: &Fault) -> bool {
+        self.admit(fault)
+    }
+
+    fn struck(&mut self, at: Instant, strike: &PlannedStrike) {
+        self.observer.strikes.struck(strike);
+        self.execute(at, strike);
+    }
+
+    fn take_operator_work(&mut self) -> OperatorWork {
+        let work = self.operated.as_mut().map(OperatedCluster::take_work).unwrap_or_default();
+        OperatorWork { copies: self.ages.growth.take(), ..work }
+    }
+
+    fn take_branch(&mut self) -> Option<(Option<u32>, PlannedStrike)> {
+        self.branches.as_ref()?.take_unrecorded()
+    }
+
+    // The end of the plan sets no deadline, so shrinking cannot cause a stall by shortening the run.
+    fn later_end(&mut self, at: Instant) -> Option<Instant> {
+        if self.clients.as_ref().is_some_and(|clients| clients.is_idle()) && self.outstanding().is_none() {
+            self.clients.as_mut()?.resume(at.as_nanos());
+        }
+        let of_clients = self.clients.as_ref().map_or(0, |clients| clients.last_progress());
+        let last_progress = of_clients.max(self.operated.as_ref().map_or(0, OperatedCluster::last_progress));
+        let settled = self.healed?.as_nanos() + self.observer.grace;
+        let deadline = Instant::from_nanos(settled.max(last_progress) + self.recovery);
+        let is_waiting = self.outstanding().is_some() || self.digests.is_waiting();
+        let halted_after = self.healed.filter(|_| self.running.has_halted());
+        let of_lines = self.early_end.as_mut().and_then(|end| end.later(at, &self.observer, halted_after));
+        is_waiting.then(|| deadline.min(at + self.extension)).max(of_lines)
     }
 }

@@ -27,10 +27,9 @@ use seedfast_harness::reporting::TimeScale;
 use seedfast_harness::{FaultBudget, ProcessObserver};
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::otlp::ExportDecoder;
-use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Damage, FailureRecord, Fault, Formatted, Nanos, NodeTraffic,
-    OperatorWork, ProcessHost, Progress, Scene, Seen, StormThreshold, Violation,
+    ClientId, ClientInput, ClientOutbox, Damage, FailureRecord, Formatted, Nanos, NodeStarts, NodeTraffic,
+    ProcessHost, Progress, Scene, SceneOptions, SceneReport, ScheduleSteering, Seen, Violation,
 };
 use seedfast_typed::{LINK_TIMEOUT, STEP};
 use std::rc::Rc;
@@ -175,10 +174,6 @@ impl Scene for ProtocolScene {
         lost.iter().map(|geometry| (*geometry, Vec::new())).collect()
     }
 
-    fn sabotaged_devices(&mut self, node: NodeId) -> Option<Formatted> {
-        self.lose_disk(node)
-    }
-
     fn reuses_operation_numbers(&self) -> bool {
         true
     }
@@ -239,22 +234,10 @@ impl Scene for ProtocolScene {
         self.verdict_of_turns()
     }
 
-    fn needs_time_of_turns(&self) -> bool {
-        self.is_full_stack() || self.has_own_judge || self.lies.is_some() || self.branches.is_some()
-    }
-
     fn before_turn(&mut self, at: Instant) {
         self.running.inner.borrow_mut().now = at;
         self.running.host.now.set(at);
         self.branches.iter().for_each(|branches| branches.set_time(at));
-    }
-
-    fn process_host(&self) -> Option<Rc<dyn ProcessHost>> {
-        Some(self.running.host.clone())
-    }
-
-    fn checks_every_turn(&self) -> bool {
-        true
     }
 
     fn after_turn(&mut self, node: NodeId, _: &dyn Process) -> Result<(), Violation> {
@@ -287,46 +270,8 @@ impl Scene for ProtocolScene {
         self.running.busiest_member().filter(|_| self.tolerates_lasting_faults)
     }
 
-    fn tolerates(&mut self, fault: &Fault) -> bool {
-        self.admit(fault)
-    }
-
-    fn is_switched_off(&self, node: NodeId) -> bool {
-        !self.all_nodes().contains(node)
-            || self.operated.as_ref().is_some_and(|cluster| cluster.is_switched_off(node))
-    }
-
-    fn take_operator_work(&mut self) -> OperatorWork {
-        let work = self.operated.as_mut().map(OperatedCluster::take_work).unwrap_or_default();
-        OperatorWork { copies: self.ages.growth.take(), ..work }
-    }
-
     fn impaired(&mut self, _: Instant, _: NodeId, _: bool) {
         self.excuse_impaired();
-    }
-
-    fn aim(&mut self, at: Instant, number: u32, strike: &PlannedStrike) -> Option<NodeId> {
-        if self.operated.as_mut().is_some_and(|cluster| cluster.postpones(number, strike, &self.budget)) {
-            return None;
-        }
-        if let (StrikeEffect::Branch { .. }, Some(branches)) = (&strike.effect, &self.branches) {
-            branches.arm(number, strike);
-            return None;
-        }
-        self.observer.aim(at, number, strike)
-    }
-
-    fn take_branch(&mut self) -> Option<(Option<u32>, PlannedStrike)> {
-        self.branches.as_ref()?.take_unrecorded()
-    }
-
-    fn due_strike(&mut self) -> Option<(u32, NodeId)> {
-        self.observer.strikes.due_strike().or_else(|| self.operated.as_mut()?.due_step(&self.budget))
-    }
-
-    fn struck(&mut self, at: Instant, strike: &PlannedStrike) {
-        self.observer.strikes.struck(strike);
-        self.execute(at, strike);
     }
 
     fn healed(&mut self, at: Instant) {
@@ -345,56 +290,13 @@ impl Scene for ProtocolScene {
         }
     }
 
-    // The end of the plan sets no deadline, so shrinking cannot cause a stall by shortening the run.
-    fn later_end(&mut self, at: Instant) -> Option<Instant> {
-        if self.clients.as_ref().is_some_and(|clients| clients.is_idle()) && self.outstanding().is_none() {
-            self.clients.as_mut()?.resume(at.as_nanos());
-        }
-        let of_clients = self.clients.as_ref().map_or(0, |clients| clients.last_progress());
-        let last_progress = of_clients.max(self.operated.as_ref().map_or(0, OperatedCluster::last_progress));
-        let settled = self.healed?.as_nanos() + self.observer.grace;
-        let deadline = Instant::from_nanos(settled.max(last_progress) + self.recovery);
-        let is_waiting = self.outstanding().is_some() || self.digests.is_waiting();
-        let halted_after = self.healed.filter(|_| self.running.has_halted());
-        let of_lines = self.early_end.as_mut().and_then(|end| end.later(at, &self.observer, halted_after));
-        is_waiting.then(|| deadline.min(at + self.extension)).max(of_lines)
-    }
-
     fn progress(&self) -> Progress {
         // A client's turn cannot return a violation, so `finish` does.
         if self.failures.is_empty() && !self.running.is_over() { Progress::Continue } else { Progress::Done }
     }
 
-    fn storm_threshold(&self) -> Option<StormThreshold> {
-        (!self.costs.allows_storms && !self.is_full_stack()).then_some(self.costs.storm_threshold)
-    }
-
-    fn traffic_counted(&mut self, traffic: NodeTraffic) {
-        // In the full stack the world has counted the chunks of streams, and small limits split messages.
-        self.costs.is_left_out = self.is_full_stack() || self.has_small_limits;
-        // What an operator or a lost disk causes is no cost of the requests.
-        self.costs.is_left_out |= self.operated.as_ref().is_some_and(OperatedCluster::has_intervened);
-        // A budget is stated for the length and the requests of a seed.
-        self.costs.is_left_out |= self.running.script.get().is_some();
-        // It is stated for this build.
-        self.costs.is_left_out |= self.running.builds.get().is_some();
-        // A rare branch may be wasteful.
-        self.costs.is_left_out |= self.branches.as_ref().is_some_and(RareBranches::has_taken_any);
-        self.costs.traffic = traffic;
-    }
-
     fn finish(&mut self, at: Instant) -> Result<(), Violation> {
         self.judge_end(at)
-    }
-
-    fn take_failures(&mut self) -> Vec<FailureRecord> {
-        let remark = self.running.host.panics.remark();
-        for failure in &mut self.failures {
-            // It comes before the states of the nodes, because a report cuts the last lines of a long remark.
-            let end_of_line = failure.remark.find('\n').unwrap_or(failure.remark.len());
-            failure.remark.insert_str(end_of_line, &remark);
-        }
-        std::mem::take(&mut self.failures)
     }
 
     fn evidence(&self, _: Instant, evidence: &mut Evidence) {
@@ -451,16 +353,82 @@ impl Scene for ProtocolScene {
         self.observer.evidence(evidence);
     }
 
+    fn history(&self) -> String {
+        self.clients.as_ref().map(|clients| clients.history()).unwrap_or_default()
+    }
+
+    fn options(&self) -> SceneOptions {
+        SceneOptions {
+            needs_time_of_turns: self.is_full_stack()
+                || self.has_own_judge
+                || self.lies.is_some()
+                || self.branches.is_some(),
+            checks_every_turn: true,
+            storm_threshold: (!self.costs.allows_storms && !self.is_full_stack())
+                .then_some(self.costs.storm_threshold),
+            ..SceneOptions::default()
+        }
+    }
+
+    fn steering(&mut self) -> Option<&mut dyn ScheduleSteering> {
+        Some(self)
+    }
+
+    fn starts(&mut self) -> Option<&mut dyn NodeStarts> {
+        Some(self)
+    }
+
+    fn report(&mut self) -> Option<&mut dyn SceneReport> {
+        Some(self)
+    }
+}
+
+impl NodeStarts for ProtocolScene {
+    fn is_switched_off(&self, node: NodeId) -> bool {
+        !self.all_nodes().contains(node)
+            || self.operated.as_ref().is_some_and(|cluster| cluster.is_switched_off(node))
+    }
+
+    fn sabotaged_devices(&mut self, node: NodeId) -> Option<Formatted> {
+        self.lose_disk(node)
+    }
+
+    fn process_host(&self) -> Option<Rc<dyn ProcessHost>> {
+        Some(self.running.host.clone())
+    }
+}
+
+impl SceneReport for ProtocolScene {
+    fn traffic_counted(&mut self, traffic: NodeTraffic) {
+        // In the full stack the world has counted the chunks of streams, and small limits split messages.
+        self.costs.is_left_out = self.is_full_stack() || self.has_small_limits;
+        // What an operator or a lost disk causes is no cost of the requests.
+        self.costs.is_left_out |= self.operated.as_ref().is_some_and(OperatedCluster::has_intervened);
+        // A budget is stated for the length and the requests of a seed.
+        self.costs.is_left_out |= self.running.script.get().is_some();
+        // It is stated for this build.
+        self.costs.is_left_out |= self.running.builds.get().is_some();
+        // A rare branch may be wasteful.
+        self.costs.is_left_out |= self.branches.as_ref().is_some_and(RareBranches::has_taken_any);
+        self.costs.traffic = traffic;
+    }
+
+    fn take_failures(&mut self) -> Vec<FailureRecord> {
+        let remark = self.running.host.panics.remark();
+        for failure in &mut self.failures {
+            // It comes before the states of the nodes, because a report cuts the last lines of a long remark.
+            let end_of_line = failure.remark.find('\n').unwrap_or(failure.remark.len());
+            failure.remark.insert_str(end_of_line, &remark);
+        }
+        std::mem::take(&mut self.failures)
+    }
+
     fn collect_events(&mut self) {
         self.running.export.get_or_init(Default::default);
     }
 
     fn events(&self) -> String {
         self.running.export.get().map(|export| export.borrow().lines.clone()).unwrap_or_default()
-    }
-
-    fn history(&self) -> String {
-        self.clients.as_ref().map(|clients| clients.history()).unwrap_or_default()
     }
 
     fn describe_step(&self, kind: ObservationKind, bytes: &[u8]) -> Option<String> {

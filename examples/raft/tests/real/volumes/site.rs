@@ -9,7 +9,7 @@ use seedfast_runtime::identity::IdentityRecord;
 use seedfast_runtime_sim::AsyncClient;
 use seedfast_sim::{
     Atlas, ClientId, ClientInput, ClientOutbox, Cut, Disk, Fault, Formatted, Loss, Nanos, Network, NoTrace,
-    Scene, Schedule, Target, World,
+    NodeStarts, Scene, Schedule, Target, World,
 };
 use std::cell::{RefCell, RefMut};
 use std::fmt::Write;
@@ -66,12 +66,18 @@ impl Scene for SiteScene {
         self.client.turn(now, input, out);
     }
 
-    fn is_switched_off(&self, node: NodeId) -> bool {
-        !self.switched_on.contains(node)
-    }
-
     fn reuses_operation_numbers(&self) -> bool {
         true
+    }
+
+    fn starts(&mut self) -> Option<&mut dyn NodeStarts> {
+        Some(self)
+    }
+}
+
+impl NodeStarts for SiteScene {
+    fn is_switched_off(&self, node: NodeId) -> bool {
+        !self.switched_on.contains(node)
     }
 }
 
