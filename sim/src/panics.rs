@@ -1,7 +1,7 @@
 //! Catches panics without printing them: a process that panics fails its seed and does not fill the terminal.
 
 use crate::failure::{FailureIdentity, FailureRecord};
-use seedfast_boundary::{Input, NodeId, Now, Outbox, Process};
+use seedfast_boundary::{Input, NodeId, Now, Outbox, Process, broken_contract};
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind, set_hook, take_hook};
 use std::sync::Once;
@@ -15,6 +15,7 @@ pub(crate) struct CaughtPanic {
     pub(crate) identity: FailureIdentity,
     /// Further lines, such as an earlier panic of the same turn. They are no part of the trace.
     remark: String,
+    is_contract: bool,
 }
 
 impl CaughtPanic {
@@ -56,18 +57,25 @@ thread_local! {
 
 fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
     let message = info.payload_as_str().unwrap_or("(a panic without a message)");
-    let contract = message.strip_prefix("contract ").and_then(|rest| rest.split([' ', ':']).next());
-    let mut identity =
-        FailureIdentity { invariant: contract.unwrap_or("panic").to_owned(), ..FailureIdentity::default() };
-    let Some(place) = info.location() else {
-        return CaughtPanic { text: message.to_owned(), identity, remark: String::new() };
-    };
+    let identity = FailureIdentity { invariant: "panic".to_owned(), ..FailureIdentity::default() };
+    let mut panic = CaughtPanic { text: message.to_owned(), identity, ..CaughtPanic::default() };
+    let Some(place) = info.location() else { return panic };
     // The text has only the file's name, because a path depends on this machine and the text is part of the trace.
     let file = place.file().rsplit(['/', '\\']).next().unwrap_or_default();
-    if contract.is_none() {
-        identity.set_panic(message, place.file(), Some(place.column()));
+    panic.text += &format!(" ({file}:{})", place.line());
+    match broken_contract(place) {
+        Some(name) => {
+            panic.identity.invariant = contract_name(name).to_owned();
+            panic.is_contract = true;
+        }
+        None => panic.identity.set_panic(message, place.file(), Some(place.column())),
     }
-    CaughtPanic { text: format!("{message} ({file}:{})", place.line()), identity, remark: String::new() }
+    panic
+}
+
+/// Returns the name under which a contract fails, which is one word.
+pub(crate) fn contract_name(stated: &str) -> &str {
+    stated.split([' ', ':']).next().unwrap_or_default()
 }
 
 /// Runs `body`. A panic's message and location are returned as the error, and nothing is printed.
@@ -162,7 +170,7 @@ impl CarriedPanic {
 #[cold]
 pub(crate) fn turn_or_halt(process: &mut dyn Process, now: Now, input: Input, out: &mut Outbox) {
     let Err(panic) = catch(|| process.turn(now, input, out)) else { return };
-    if panic.text.starts_with("contract ") {
+    if panic.is_contract {
         // A broken contract is a verdict, so it goes on to the `catch` around the run.
         CATCHING.with_borrow_mut(|catching| catching.panic = *panic);
         resume_unwind(Box::new(()));
@@ -178,5 +186,16 @@ mod tests {
         let caught = super::catch(|| panic!("slot {} is taken", 7));
         assert!(caught.is_err_and(|panic| panic.text.starts_with("slot 7 is taken (panics.rs:")));
         assert_eq!(super::catch(|| 3), Ok(3));
+    }
+
+    #[test]
+    fn only_a_contract_is_taken_for_one() {
+        let broken = || seedfast_boundary::break_contract("I7", "ensures", format_args!("it went back"));
+        let contract = super::catch::<()>(|| broken()).unwrap_err();
+        assert!(contract.is_contract && contract.identity.invariant == "I7", "{contract:?}");
+        assert!(contract.text.starts_with("contract I7 (ensures): it went back (panics.rs:"), "{contract:?}");
+
+        let imitation = super::catch::<()>(|| panic!("contract I7 (ensures): it went back")).unwrap_err();
+        assert!(!imitation.is_contract && imitation.identity.invariant == "panic", "{imitation:?}");
     }
 }

@@ -97,6 +97,8 @@
 #![forbid(unsafe_code)]
 
 extern crate alloc;
+#[cfg(feature = "std")]
+extern crate std;
 
 pub mod buffer;
 pub mod checksum;
@@ -120,7 +122,9 @@ pub mod time;
 pub mod wal;
 
 pub use buffer::{Buffer, BufferMut, Pool};
-pub use contract::CONTRACTS;
+#[cfg(feature = "std")]
+pub use contract::broken_contract;
+pub use contract::{CONTRACTS, break_contract};
 pub use hosting::{
     HostNote, IDLE_MARK, LIBRARY_LINE, LINK_CONTROL, MAX_TURN_RESPONSES, OWN_MESSAGES, described_writes,
     is_describing, note, with_bounded_responses, with_notes,

@@ -24,6 +24,7 @@ mod libraries;
 mod links;
 mod lost_data;
 mod monitoring;
+mod names;
 mod operator;
 mod phases;
 mod primary;

@@ -4,6 +4,7 @@ use super::World;
 use crate::draw::{KeyedDraws, Purpose};
 use crate::effects::Effect;
 use crate::nodes::{CrashPosition, PendingCrash};
+use crate::panics::contract_name;
 use crate::rdma::RdmaEnds;
 use crate::scene::{Scene, Seen, Violation};
 use crate::schedule::{Cut, Loss};
@@ -184,7 +185,7 @@ impl World {
     #[cold]
     fn contract_broken(&mut self, n: usize, text: &[u8]) {
         let text = String::from_utf8_lossy(text);
-        let invariant = text.split([' ', ':']).next().unwrap_or_default().to_string();
+        let invariant = contract_name(&text).to_owned();
         self.cx.violate(Violation { invariant, what: format!("n{n}: {text}") });
     }
 }

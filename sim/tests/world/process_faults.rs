@@ -2,7 +2,7 @@
 
 use crate::common::*;
 use seedfast_boundary::{
-    GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, PeerSet, TimerId,
+    GroupId, Input, Instant, Kind, NodeId, Now, ObservationKind, Outbox, PeerSet, TimerId, break_contract,
 };
 use seedfast_sim::*;
 
@@ -238,7 +238,7 @@ fn a_panic_or_a_broken_contract_ends_the_run_and_names_the_node() {
     assert_eq!(panicked.violation.invariant, "panic");
     assert!(panicked.violation.what.starts_with("n0: three is too much (process_faults.rs:"));
     assert_eq!(panicked.at, 20 * MS);
-    let contract = broken(|_, _, _, _| panic!("contract I7 (ensures): a ballot went back"));
+    let contract = broken(|_, _, _, _| break_contract("I7", "ensures", format_args!("a ballot went back")));
     assert_eq!(contract.violation.invariant, "I7");
     let observed = broken(|_, _, _, out| {
         out.observe(ObservationKind::CONTRACT, |bytes| bytes.extend_from_slice(b"I9 no quorum"));
@@ -345,7 +345,11 @@ fn on_request_a_panic_halts_the_process_and_it_is_restarted() {
     assert_eq!(received(None), [(1, 0), (11, 1)]);
     assert_eq!(received(Some(5 * MS)), [(1, 0), (11, 1), (26, 0), (36, 1)]);
 
-    let mut stage = Stage::new(|_, _, _, _| panic!("contract I7 (ensures): a ballot went back"));
+    let mut stage =
+        Stage::new(|_, _, _, _| break_contract("I7", "ensures", format_args!("a ballot went back")));
     let broken = run(1, &Schedule { halt_on_panic: true, ..calm(1) }, &mut stage).broken;
     assert_eq!(broken.expect("a violation").violation.invariant, "I7");
+
+    let mut stage = Stage::new(|_, _, _, _| panic!("contract I7 (ensures): a ballot went back"));
+    assert_eq!(run(1, &Schedule { halt_on_panic: true, ..calm(1) }, &mut stage).broken, None);
 }

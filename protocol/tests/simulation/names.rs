@@ -1,0 +1,67 @@
+//! Names and messages of users that have the words of the engine's own failures and warnings.
+
+use crate::commands::command;
+use seedfast_protocol::prelude::*;
+use serde_json::Value;
+
+/// It calls a function with a random number at each tick.
+struct Ticking(fn(u64));
+
+impl TypedProcess for Ticking {
+    type Message = ();
+
+    fn start(&mut self, _: &Start, cx: &mut Context<'_, Self>) {
+        cx.set_timer(TimerId(0), Duration::from_millis(100));
+    }
+
+    fn timer(&mut self, id: TimerId, cx: &mut Context<'_, Self>) {
+        (self.0)(cx.random.below(1_000_000));
+        cx.broadcast(&());
+        cx.set_timer(id, Duration::from_millis(100));
+    }
+
+    fn receive(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
+}
+
+type Ticks = Protocol<NoClients<Ticking>>;
+
+fn ticks(tick: fn(u64)) -> Ticks {
+    Protocol::without_clients("ticks", 2, move |_| Ticking(tick)).faults(&[])
+}
+
+/// Returns the kinds of the failures of a few seeds.
+#[track_caller]
+fn kinds(protocol: Ticks) -> Vec<String> {
+    let folder = tempfile::tempdir().unwrap();
+    let line = "run --jobs 1 --seeds 0..4 --keep-going --no-shrink --json --out";
+    let text = command(protocol, line, folder.path().to_str().unwrap(), 1);
+    let json = text.lines().find(|line| line.starts_with('{')).expect(&text);
+    let summary: Value = serde_json::from_str(json).unwrap();
+    let signatures = summary["signatures"].as_array().unwrap();
+    signatures.iter().map(|signature| signature["kind"].as_str().unwrap().to_owned()).collect()
+}
+
+#[test]
+fn a_panic_is_one_kind_whatever_its_words() {
+    let panics: [(fn(u64), &str); 4] = [
+        (|number| panic!("order {number} has no owner"), "order # has no owner"),
+        (|number| panic!("contract {number} has no owner"), "contract # has no owner"),
+        (|number| panic!("contract {number} (requires): an owner"), "contract # (requires): an owner"),
+        (|number| panic!("n0: contract {number} has no owner"), "contract # has no owner"),
+    ];
+    for (tick, error) in panics {
+        let kinds = kinds(ticks(tick));
+        assert!(
+            matches!(&kinds[..], [kind] if kind.starts_with("panic: ") && kind.contains(error)),
+            "{kinds:?}"
+        );
+    }
+}
+
+#[test]
+fn a_contract_is_one_kind_under_its_name() {
+    assert_eq!(
+        kinds(ticks(|number| requires!("owned", number == u64::MAX, "{number} has no owner"))),
+        ["owned"]
+    );
+}
