@@ -71,6 +71,7 @@ pub struct SceneOptions {
 /// Only [`process`](Self::process) is required. The hooks that only some scenes need are in four small traits, which
 /// [`steering`](Self::steering), [`kernels`](Self::kernels), [`starts`](Self::starts) and [`report`](Self::report)
 /// return. A scene that implements one returns `Some(self)` from that method, throughout the run.
+/// A scene that wraps another has to forward all that the inner one implements, also [`options`](Self::options) and these four.
 pub trait Scene {
     /// Creates a process for `node`: for its first incarnation and for every later one.
     fn process(&mut self, node: NodeId) -> Box<dyn Process>;

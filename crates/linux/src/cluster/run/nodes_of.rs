@@ -6,7 +6,9 @@
 use crate::cluster::run::scene::ProgramScene;
 use crate::kernel::{ProgramEvent, VIOLATION};
 use crate::platform::leave_nodes;
-use seedfast_boundary::{Geometry, Incarnation, Instant, NodeId, ObservationKind, Process};
+use seedfast_boundary::{
+    DeviceId, Geometry, Incarnation, Instant, NodeId, ObservationKind, PeerSet, Process,
+};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, NodeKernels, NodeStarts, Progress,
@@ -60,9 +62,13 @@ impl ProgramsAsNodes {
 #[deny(clippy::missing_trait_methods, reason = "a wrapper has to route every hook")]
 impl Scene for ProgramsAsNodes {
     forward_hooks!(self => self.programs; process, devices, reuses_operation_numbers, before_turn, after_turn);
-    forward_hooks!(self => self.programs; options, kernels, starts, report);
+    forward_hooks!(self => self.programs; options, starts, report);
     forward_hooks!(self => self.outer(); client, impaired);
     forward_hooks!(self => self.outer; focus, progress, effects, history);
+
+    fn kernels(&mut self) -> Option<&mut dyn NodeKernels> {
+        Some(self)
+    }
 
     fn replacement_devices(&mut self, node: NodeId, lost: &[Geometry]) -> Formatted {
         // Its judges have to know of the loss. The program formats the new disk itself.
@@ -124,5 +130,29 @@ impl Scene for ProgramsAsNodes {
     // The other scenario has drawn the schedule for its own judges, so it is executed as planned.
     fn steering(&mut self) -> Option<&mut dyn ScheduleSteering> {
         None
+    }
+}
+
+impl NodeKernels for ProgramsAsNodes {
+    fn disk_full(&mut self, node: NodeId, device: DeviceId, is: bool) {
+        self.programs.disk_full(node, device, is);
+        if let Some(kernels) = self.outer().kernels() {
+            kernels.disk_full(node, device, is);
+        }
+    }
+
+    fn redraw(&mut self, node: NodeId, entropy: &[u8; 32]) {
+        self.programs.redraw(node, entropy);
+        if let Some(kernels) = self.outer().kernels() {
+            kernels.redraw(node, entropy);
+        }
+    }
+
+    fn take_woken(&mut self) -> PeerSet {
+        self.programs.take_woken()
+    }
+
+    fn next_unpowered(&mut self) -> Option<NodeId> {
+        self.programs.next_unpowered()
     }
 }
