@@ -12,9 +12,10 @@
 
 use crate::context::{QueuedEvent, StreamPayload, WorldContext};
 use crate::effects::Effect;
+use crate::failure::FailureName;
 use crate::network::{ArrivalKind, NetworkModel};
 use crate::nodes::{Node, NodeTable};
-use crate::scene::{ClientId, ClientInput, ClientOutbox, ClientOutput, Scene, Violation};
+use crate::scene::{ClientId, ClientInput, ClientOutbox, ClientOutput, Scene};
 use crate::schedule::Schedule;
 use crate::timers::{NEVER, TimerCheck, Timers};
 use crate::trace::{fate, stop};
@@ -121,7 +122,7 @@ impl ClientModel {
         cx.status.scene_changed();
         if !cx.timeline.admit_turn() {
             let what = format!("c{c} and its peers took too many turns while no time passed");
-            cx.violate(Violation { invariant: "livelock".into(), what });
+            cx.fail(FailureName::Livelock, None, what);
             return;
         }
         let buffer = match &input {

@@ -16,8 +16,8 @@ use crate::FRAME_LIMIT;
 use crate::context::{MessageInTransit, QueuedEvent, WorldContext};
 use crate::draw::{KeyedDraws, Purpose, SeedKeys};
 use crate::effects::Effect;
+use crate::failure::FailureName;
 use crate::faults::{AffectedLinks, FaultTable, FlappingLink};
-use crate::scene::Violation;
 use crate::schedule::{Nanos, Network, Schedule};
 use crate::timers::NEVER;
 use crate::trace::{fate, stop};
@@ -198,7 +198,7 @@ impl NetworkModel {
     #[cold]
     fn report_oversized(&self, from: usize, length: usize, cx: &mut WorldContext) {
         let what = format!("n{from} sent a frame of {length} bytes; the limit is {}", self.frame_limit);
-        cx.violate(Violation { invariant: "boundary".into(), what });
+        cx.fail(FailureName::Boundary, Some(from), what);
     }
 
     #[cold]
@@ -333,7 +333,7 @@ impl NetworkModel {
         }
         self.delivered += 1;
         if let Some(storm) = cx.storms.delivered(to, message.id, &cx.timeline) {
-            cx.violate(storm);
+            cx.fail(FailureName::Storm, None, storm);
         }
         if self.links[index].record_delivery(message.id) && message.flags & MessageInTransit::COPY == 0 {
             cx.effects.count(Effect::Reordered);

@@ -1,7 +1,7 @@
 //! The result of a run.
 
 use crate::evidence::Evidence;
-use crate::failure::{FailureRecord, RejectedRequest};
+use crate::failure::{FailureName, FailureRecord, RejectedRequest};
 use crate::scene::Violation;
 use crate::suite::RunActivity;
 use std::collections::BTreeMap;
@@ -48,4 +48,17 @@ pub struct Outcome {
     /// The tests and the requests of a run of programs.
     #[doc(hidden)]
     pub activity: RunActivity,
+}
+
+impl Outcome {
+    /// Returns the check whose failure `broken` describes.
+    #[doc(hidden)]
+    pub fn failed_check(&self) -> Option<FailureName> {
+        let printed = &self.broken.as_ref()?.violation.invariant;
+        Some(
+            self.failures
+                .first()
+                .map_or_else(|| FailureName::user(printed), |first| first.identity.invariant.clone()),
+        )
+    }
 }

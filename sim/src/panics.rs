@@ -1,6 +1,6 @@
 //! Catches panics without printing them: a process that panics fails its seed and does not fill the terminal.
 
-use crate::failure::{FailureIdentity, FailureRecord};
+use crate::failure::{FailureIdentity, FailureName, FailureRecord};
 use seedfast_boundary::{Input, NodeId, Now, Outbox, Process, broken_contract};
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind, set_hook, take_hook};
@@ -11,7 +11,8 @@ use std::sync::Once;
 pub(crate) struct CaughtPanic {
     /// The message with its place.
     pub(crate) text: String,
-    /// The invariant is `panic`, or the number of a contract.
+    message: String,
+    /// A contract fails under its own name.
     pub(crate) identity: FailureIdentity,
     /// Further lines, such as an earlier panic of the same turn. They are no part of the trace.
     remark: String,
@@ -27,12 +28,13 @@ impl CaughtPanic {
             identity: self.identity,
             what,
             remark: self.remark,
+            message: self.message,
             node,
             ..FailureRecord::default()
         };
-        if record.identity.invariant.is_empty() {
+        if record.identity.invariant.as_str().is_empty() {
             // `resume_unwind` bypasses the hook.
-            record.identity.invariant = "panic".to_owned();
+            record.identity.invariant = FailureName::Panic;
         }
         record
     }
@@ -57,15 +59,20 @@ thread_local! {
 
 fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
     let message = info.payload_as_str().unwrap_or("(a panic without a message)");
-    let identity = FailureIdentity { invariant: "panic".to_owned(), ..FailureIdentity::default() };
-    let mut panic = CaughtPanic { text: message.to_owned(), identity, ..CaughtPanic::default() };
+    let identity = FailureIdentity { invariant: FailureName::Panic, ..FailureIdentity::default() };
+    let mut panic = CaughtPanic {
+        text: message.to_owned(),
+        message: message.to_owned(),
+        identity,
+        ..CaughtPanic::default()
+    };
     let Some(place) = info.location() else { return panic };
     // The text has only the file's name, because a path depends on this machine and the text is part of the trace.
     let file = place.file().rsplit(['/', '\\']).next().unwrap_or_default();
     panic.text += &format!(" ({file}:{})", place.line());
     match broken_contract(place) {
         Some(name) => {
-            panic.identity.invariant = contract_name(name).to_owned();
+            panic.identity.invariant = FailureName::user(contract_name(name));
             panic.is_contract = true;
         }
         None => panic.identity.set_panic(message, place.file(), Some(place.column())),
@@ -181,6 +188,8 @@ pub(crate) fn turn_or_halt(process: &mut dyn Process, now: Now, input: Input, ou
 
 #[cfg(test)]
 mod tests {
+    use crate::FailureName;
+
     #[test]
     fn the_message_and_the_location_are_returned() {
         let caught = super::catch(|| panic!("slot {} is taken", 7));
@@ -192,10 +201,16 @@ mod tests {
     fn only_a_contract_is_taken_for_one() {
         let broken = || seedfast_boundary::break_contract("I7", "ensures", format_args!("it went back"));
         let contract = super::catch::<()>(|| broken()).unwrap_err();
-        assert!(contract.is_contract && contract.identity.invariant == "I7", "{contract:?}");
+        assert!(
+            contract.is_contract && contract.identity.invariant == FailureName::user("I7"),
+            "{contract:?}"
+        );
         assert!(contract.text.starts_with("contract I7 (ensures): it went back (panics.rs:"), "{contract:?}");
 
         let imitation = super::catch::<()>(|| panic!("contract I7 (ensures): it went back")).unwrap_err();
-        assert!(!imitation.is_contract && imitation.identity.invariant == "panic", "{imitation:?}");
+        assert!(
+            !imitation.is_contract && imitation.identity.invariant == FailureName::Panic,
+            "{imitation:?}"
+        );
     }
 }

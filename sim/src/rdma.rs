@@ -18,9 +18,9 @@ mod transfer;
 use crate::context::{QueuedEvent, WorldContext};
 use crate::draw::{KeyedDraws, Purpose, SeedKeys};
 use crate::effects::Effect;
+use crate::failure::FailureName;
 use crate::network::NetworkModel;
 use crate::nodes::NodeTable;
-use crate::scene::Violation;
 use crate::schedule::Rdma;
 use crate::storage::StorageModel;
 use crate::trace::RemoteAction;
@@ -149,7 +149,7 @@ impl RdmaModel {
             _ => Ok(()),
         };
         if let Err(what) = checked {
-            cx.violate(Violation { invariant: "storage".into(), what: format!("n{n}: {what}") });
+            cx.fail(FailureName::Storage, Some(n), format!("n{n}: {what}"));
         }
     }
 

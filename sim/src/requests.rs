@@ -2,19 +2,11 @@
 //!
 //! A place is a TCP connection and offsets in its two streams, so that a kernel needs to know no protocol.
 
-use crate::failure::FailureIdentity;
+use crate::failure::{FailureIdentity, FailureName, FailureRule};
 use crate::plan::{Plan, ProgramFault};
 use crate::schedule::Nanos;
 use serde::{Deserialize, Serialize};
 
-/// The rule of the failure of a test after a fault at a request.
-pub const FAULT_AT_REQUEST: &str = "fault at a request";
-/// The rule of the failure that a test does not pass on what has survived a fault.
-pub const NO_RECOVERY: &str = "no recovery";
-/// The rule of the failure that a caller waited for a held reply until it came.
-pub const NO_TIMEOUT: &str = "no timeout";
-/// The rule of the failure that a server has exited after a fault at a request.
-pub const SERVER_EXIT: &str = "exit";
 /// What precedes the key of a request at the end of a stored shape, and of a kind.
 pub const KEY_MARK: &str = ", on key ";
 /// What precedes the name of a script after that. It is no part of a kind, because not every run shows it.
@@ -203,20 +195,20 @@ impl RequestDeviation {
     }
 
     /// Returns the identity of a failure that it has caused in a suite.
-    pub fn identity(&self, suite: &str, rule: &str, names: &[String]) -> FailureIdentity {
+    pub fn identity(&self, suite: &str, rule: FailureRule, names: &[String]) -> FailureIdentity {
         let (shape, key) = self.label.shape_and_key();
         let caller = self.label.caller().unwrap_or_else(|| format!("a call from {}", self.route(names)));
         let has_subcommand = COMMAND_GROUPS.contains(&shape) && !self.label.predates_lasting();
         let (program, place) = match self.label.lasting() {
-            Some((error, place)) if rule == NO_RECOVERY => (error.to_owned(), place.to_owned()),
+            Some((error, place)) if rule == FailureRule::NoRecovery => (error.to_owned(), place.to_owned()),
             _ if has_subcommand => (shape.to_owned() + &key.replace(KEY_MARK, " "), caller),
             // Drivers send one script in both ways.
             _ if shape == "EVAL" => ("EVALSHA".to_owned(), caller + key),
             _ => (shape.to_owned(), caller + key),
         };
         FailureIdentity {
-            invariant: suite.to_owned(),
-            rule: rule.to_owned(),
+            invariant: FailureName::user(suite),
+            rule,
             program,
             frames: vec![place],
             ..FailureIdentity::default()

@@ -28,16 +28,11 @@ pub use steering::{HealTiming, ScheduleSteering};
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's number as in `docs/internals/paxos.md` (`I1`), or `panic`, `livelock`, `storage`, `I19`, ...
+    /// The printed name of the check, such as `I1` or `panic`. A scene may choose any: the engine never takes it for one
+    /// of its own.
     pub invariant: String,
-    /// What was seen, in one sentence.
+    /// What was seen, in one sentence. A scene can end it with ` [rule NAME]`, which makes that rule a kind of its own.
     pub what: String,
-}
-
-impl Violation {
-    /// The invariant of a run in which a process reached a source of nondeterminism. Like two runs that differ, it
-    /// outranks every other result.
-    pub const NONDETERMINISM: &'static str = "nondeterminism";
 }
 
 /// Whether a run should continue.

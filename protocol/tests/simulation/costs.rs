@@ -63,7 +63,9 @@ fn the_costs_of_a_request_are_counted() {
 #[test]
 fn each_budget_holds_at_the_reported_cost_and_fails_below_it() {
     let broken = |protocol: &dyn Scenario| {
-        (0..4).find_map(|seed| run(protocol, seed).failures.pop()).map(|failure| failure.identity.rule)
+        (0..4)
+            .find_map(|seed| run(protocol, seed).failures.pop())
+            .map(|failure| failure.identity.rule.to_string())
     };
     let (budget, millis) = (CostBudget::new(), Duration::from_millis);
     let enough = budget

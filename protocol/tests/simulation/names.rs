@@ -65,3 +65,40 @@ fn a_contract_is_one_kind_under_its_name() {
         ["owned"]
     );
 }
+
+/// Returns a protocol whose only judge has this name, and fails at once with this message.
+fn judged(name: &'static str, message: &'static str) -> Ticks {
+    ticks(|_| ()).invariant(name, move |_: &[&Ticking]| Err::<(), _>(message.to_owned()))
+}
+
+#[test]
+fn a_judge_is_an_ordinary_one_whatever_its_name_and_its_message() {
+    for name in ["nondeterminism", "panic", "storm", "spin", "progress", "does not end", "user(panic)"] {
+        assert_eq!(kinds(judged(name, "n0: contract 17 (node.rs:3) [rule lost]")), [name]);
+    }
+}
+
+#[test]
+fn a_contract_is_an_ordinary_one_whatever_its_name() {
+    assert_eq!(
+        kinds(ticks(|number| requires!("nondeterminism", number == u64::MAX, "it is {number}"))),
+        ["nondeterminism"]
+    );
+    assert_eq!(kinds(ticks(|number| requires!("panic", number == u64::MAX, "it is {number}"))), ["panic"]);
+}
+
+#[test]
+fn a_judge_with_a_name_of_the_engine_is_shrunk_replayed_merged_and_known() {
+    for name in ["nondeterminism", "spin"] {
+        let folder = tempfile::tempdir().unwrap();
+        let out = folder.path().to_str().unwrap();
+        let protocol = judged(name, "it is false");
+        let report = command(protocol.clone(), "run --jobs 1 --seeds 0..1 --out", out, 1);
+        assert!(report.contains("if known") && !report.contains("thread that spins"), "{report}");
+        command(protocol.clone(), "replay", &format!("{out}/ticks-0.repro"), 1);
+        command(protocol.clone(), "merge", out, 1);
+
+        let known = protocol.known("a ticket", name).allow_warning("mostly-known");
+        command(known, "run --jobs 1 --seeds 0..1 --out", &format!("{out}/known"), 0);
+    }
+}

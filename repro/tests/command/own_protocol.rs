@@ -4,8 +4,8 @@ use crate::fakes::{Ran, Scratch, seedfast_over};
 use seedfast::prelude::*;
 use seedfast_core::{Geometry, Instant, OperationId, SessionId};
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, Cut, FailureRecord, Fault, Formatted, Loss, NamedOperation, Network,
-    Plan, Scene, SceneReport, Target, Timed, Violation,
+    ClientId, ClientInput, ClientOutbox, Cut, FailureName, FailureRecord, Fault, Formatted, Loss,
+    NamedOperation, Network, Plan, Scene, SceneReport, Target, Timed, Violation,
 };
 
 const MILLI: u64 = 1_000_000;
@@ -141,9 +141,13 @@ impl Scene for EchoScene {
     fn finish(&mut self, _: Instant) -> Result<(), Violation> {
         if self.bug == Bug::Anomaly {
             let operations = vec![self.operations[4].clone(), self.operations[7].clone()];
-            self.failures.push(FailureRecord { operations, ..FailureRecord::new("legal", "they conflict") });
+            self.failures.push(FailureRecord {
+                operations,
+                ..FailureRecord::new(FailureName::user("legal"), "they conflict")
+            });
         } else if self.operations.iter().filter(|operation| operation.completed.is_some()).count() < 50 {
-            self.failures.push(FailureRecord::new("serves", "too few requests were served"));
+            self.failures
+                .push(FailureRecord::new(FailureName::user("serves"), "too few requests were served"));
         }
         FailureRecord::verdict(&self.failures)
     }

@@ -4,8 +4,8 @@ use crate::fakes::{Ran, Scratch, all, seedfast_over};
 use seedfast::execute;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::{
-    FailureRecord, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Scene, SuiteTest, TestEnding,
-    TestExecution, TraceSink, World,
+    FailureName, FailureRecord, Plan, PlanExecutor, RunOutput, RunRequest, Scenario, Scene, SuiteTest,
+    TestEnding, TestExecution, TraceSink, World,
 };
 use std::sync::Mutex;
 
@@ -148,8 +148,10 @@ impl PlanExecutor for EndlessControls {
             std::thread::sleep(std::time::Duration::from_millis(10));
         }
         let mut output = execute::run(&mut World::new(), all()[0], request, trace).unwrap();
-        let failure =
-            output.outcome.failures.push_mut(FailureRecord::new(&self.0.suite, "1 != 2".to_owned()));
+        let failure = output
+            .outcome
+            .failures
+            .push_mut(FailureRecord::new(FailureName::user(&self.0.suite), "1 != 2".to_owned()));
         failure.identity.test.clone_from(&self.0.name);
         let failed = TestExecution { test: self.0.clone(), ending: TestEnding::Failed, ..Default::default() };
         output.outcome.activity.tests.push(failed);

@@ -2,7 +2,6 @@
 
 use crate::failure::FailureRecord;
 use crate::outcome::Broken;
-use crate::panics::CaughtPanic;
 use crate::scene::{Progress, Scene};
 use std::collections::BTreeMap;
 
@@ -73,9 +72,8 @@ impl RunStatus {
         self.running
     }
 
-    /// Records a panic as the failure of the run, unless it has one.
-    pub(super) fn fail_by_panic(&mut self, panic: CaughtPanic, at: u64, event: u64) {
-        let record = panic.into_failure(self.running);
+    /// Records a failure that the world has found, unless the run has one.
+    pub(super) fn fail_with(&mut self, record: FailureRecord, at: u64, event: u64) {
         self.fail(Broken { violation: record.violation(), at, event });
         self.record.get_or_insert(record);
     }
@@ -88,7 +86,7 @@ impl RunStatus {
         let mut failures = [Vec::from_iter(self.record.take()), of_scene]
             .into_iter()
             .find(|failures| failures.first().is_some_and(|first| first.violation() == *violation))
-            .unwrap_or_else(|| vec![FailureRecord::of_sentence(&violation.invariant, &violation.what)]);
+            .unwrap_or_else(|| vec![FailureRecord::of_violation(violation)]);
         let context = scene.report().map(|report| report.failure_context()).unwrap_or_default();
         for failure in &mut failures {
             // It comes first, because a report cuts the last lines of a long remark.

@@ -14,12 +14,8 @@
 //! A flood that does not grow, or that passes through timers, is ended by a plain limit on the inputs of a run.
 
 use super::timeline::Timeline;
-use crate::scene::Violation;
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-/// The invariant that a storm violates.
-pub const STORM: &str = "storm";
 
 /// The depth from which a message is deep. The phases of an election and a commit together have fewer steps.
 const DEEP: u8 = 8;
@@ -151,7 +147,7 @@ impl StormDetector {
 
     /// Counts a delivery or a timer, and returns a storm if it is one too many.
     #[inline]
-    pub(crate) fn count_input(&mut self) -> Option<Violation> {
+    pub(crate) fn count_input(&mut self) -> Option<String> {
         self.inputs += 1;
         if self.inputs >= FLOOD_INPUTS
             && self.inputs.is_multiple_of(PROGRESS_INTERVAL)
@@ -159,10 +155,8 @@ impl StormDetector {
         {
             FLOOD_PROGRESS.fetch_add(1, Ordering::Relaxed);
         }
-        (self.inputs > MAX_INPUTS && !self.nodes.is_empty()).then(|| Violation {
-            invariant: STORM.to_owned(),
-            what: format!("the nodes received more than {MAX_INPUTS} messages and timers in one run"),
-        })
+        (self.inputs > MAX_INPUTS && !self.nodes.is_empty())
+            .then(|| format!("the nodes received more than {MAX_INPUTS} messages and timers in one run"))
     }
 
     #[inline]
@@ -193,7 +187,7 @@ impl StormDetector {
 
     /// Notes a delivery, and returns the storm that it proves.
     #[inline]
-    pub(crate) fn delivered(&mut self, to: usize, id: u64, timeline: &Timeline) -> Option<Violation> {
+    pub(crate) fn delivered(&mut self, to: usize, id: u64, timeline: &Timeline) -> Option<String> {
         let depth = *self.depths.get((id % KEPT_DEPTHS) as usize)?;
         if let Some(storm) = self.count_input() {
             return Some(storm);
@@ -209,7 +203,7 @@ impl StormDetector {
         if self.sample.len().max(self.shallow) < SAMPLE {
             return None;
         }
-        self.end_sample(timeline).map(|what| Violation { invariant: STORM.to_owned(), what })
+        self.end_sample(timeline)
     }
 
     #[cold]

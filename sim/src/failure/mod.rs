@@ -1,11 +1,14 @@
 //! A failure as data. Its detector fills in the record, and kinds, stories and pictures read only its fields.
 
+mod name;
 pub(crate) mod program_error;
-pub(crate) mod sentence;
 
 use crate::otlp::RequestKey;
 use crate::scene::Violation;
+use seedfast_boundary::NodeId;
 use serde::{Deserialize, Serialize};
+
+pub use name::{FailureName, FailureRule};
 
 /// The beginnings of the messages that Rust itself gives to panics, which are the same in many places.
 const STANDARD_PANICS: [&str; 7] = [
@@ -22,11 +25,11 @@ const STANDARD_PANICS: [&str; 7] = [
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct FailureIdentity {
-    /// The invariant, the judge or the table of tests, as in [`Violation::invariant`].
-    pub invariant: String,
+    /// The check that has failed. [`Violation::invariant`] is its printed name.
+    pub invariant: FailureName,
     /// The fixed name of the way in which it failed: a rule, an anomaly, a signal or a system call.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub rule: String,
+    #[serde(skip_serializing_if = "FailureRule::is_none")]
+    pub rule: FailureRule,
     /// The program, without the number of its instance.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub program: String,
@@ -119,6 +122,11 @@ pub struct FailureRecord {
     pub headline: Option<String>,
     /// The node at which it showed.
     pub node: Option<u8>,
+    /// The other nodes that the engine names in `what`.
+    pub named_nodes: Vec<u8>,
+    /// The part of `what` that a judge, a workload or a panic has worded. A timeline prefers the rows that share its
+    /// names and numbers.
+    pub message: String,
     /// The lines that show it.
     pub lines: Vec<QuotedLine>,
     /// The operations that conflict.
@@ -176,14 +184,43 @@ fn portable_path(path: &str) -> String {
 
 impl FailureRecord {
     /// Creates a record without details.
-    pub fn new(invariant: &str, what: impl Into<String>) -> Self {
-        let identity = FailureIdentity { invariant: invariant.to_owned(), ..FailureIdentity::default() };
+    pub fn new(invariant: FailureName, what: impl Into<String>) -> Self {
+        let identity = FailureIdentity { invariant, ..FailureIdentity::default() };
         FailureRecord { identity, what: what.into(), ..FailureRecord::default() }
+    }
+
+    /// Creates a record whose whole description is the message of its check.
+    pub fn with_message(invariant: FailureName, message: impl Into<String>) -> Self {
+        let message = message.into();
+        FailureRecord { message: message.clone(), ..FailureRecord::new(invariant, message) }
+    }
+
+    /// Creates the record of a violation that a scene has reported without one. Its name is never one of the engine.
+    pub fn of_violation(Violation { invariant, what }: &Violation) -> Self {
+        let mut record = FailureRecord::with_message(FailureName::user(invariant), what);
+        record.values.push(what.clone());
+        if let Some((_, rule)) = what.strip_suffix(']').and_then(|rest| rest.rsplit_once(" [rule ")) {
+            record.identity.rule = FailureRule::other(rule);
+        }
+        record
+    }
+
+    /// Sets the [message](Self::message).
+    #[must_use]
+    pub fn quoting(self, message: &str) -> Self {
+        FailureRecord { message: message.to_owned(), ..self }
+    }
+
+    /// Adds to the [named nodes](Self::named_nodes).
+    #[must_use]
+    pub fn naming(mut self, nodes: impl IntoIterator<Item = NodeId>) -> Self {
+        self.named_nodes.extend(nodes.into_iter().map(|node| node.0));
+        self
     }
 
     /// Returns the failure as scenes and released interfaces report it.
     pub fn violation(&self) -> Violation {
-        Violation { invariant: self.identity.invariant.clone(), what: self.what.clone() }
+        Violation { invariant: self.identity.invariant.to_string(), what: self.what.clone() }
     }
 
     /// Returns the verdict of a judge that has found these failures.

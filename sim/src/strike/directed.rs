@@ -1,5 +1,6 @@
 //! The steps of a directed test that no other fault expresses. Their ends are later steps, so they have no durations.
 
+use crate::failure::FailureName;
 use crate::scene::Violation;
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +53,7 @@ impl DirectedStep {
 
     /// Returns the violation with which [`Fail`](Self::Fail) ends the run.
     pub(crate) fn violation(what: &str) -> Violation {
-        Violation { invariant: "directed test".to_owned(), what: what.to_owned() }
+        Violation { invariant: FailureName::DirectedTest.to_string(), what: what.to_owned() }
     }
 
     pub(crate) fn check(&self, clients: u8) -> Result<(), String> {

@@ -3,6 +3,7 @@
 use super::World;
 use crate::context::{MessageInTransit, QueuedEvent, StreamPayload};
 use crate::effects::Effect;
+use crate::failure::FailureName;
 use crate::rdma::{RdmaEnds, RemoteEvent};
 use crate::scene::{Scene, heal_timing};
 use crate::schedule::{Loss, Nanos};
@@ -75,7 +76,7 @@ impl World {
             let carried = Carried { id: u64::from(generation), changed: false };
             self.cx.storms.prompted(endpoint);
             if let Some(storm) = self.cx.storms.count_input() {
-                self.cx.violate(storm);
+                self.cx.fail(FailureName::Storm, None, storm);
             }
             self.arrive(endpoint, Input::Timer { id }, carried, scene);
         }

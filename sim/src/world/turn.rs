@@ -9,9 +9,10 @@
 
 use super::{CLUSTER, QUEUE_DEPTH, TURNS_PER_INSTANT, World};
 use crate::class::EventClass;
+use crate::failure::FailureName;
 use crate::host::{ProcessCreation, process_host};
 use crate::nodes::{NextTurn, Node};
-use crate::scene::{Scene, Violation};
+use crate::scene::Scene;
 use crate::schedule::Loss;
 use crate::trace::encode::Carried;
 use seedfast_boundary::{Buffer, ConnectionId, ControlCommand, Input, NodeId, Start};
@@ -172,7 +173,7 @@ impl World {
     fn livelock(&mut self, n: usize) {
         let what =
             format!("n{n} and its peers took more than {TURNS_PER_INSTANT} turns while no time passed");
-        self.cx.violate(Violation { invariant: "livelock".into(), what });
+        self.cx.fail(FailureName::Livelock, Some(n), what);
     }
 
     #[inline(never)]

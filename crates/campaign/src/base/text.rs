@@ -3,6 +3,7 @@
 use crate::base::user_error::UserError;
 use crate::base::{files, secrets};
 use seedfast_harness::inert;
+use seedfast_sim::FailureName;
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -180,10 +181,10 @@ pub(crate) fn violation_lines(what: &str) -> Vec<String> {
 }
 
 /// Masks the secrets in a violation, and splits it into at most `most` lines that may be indented.
-pub(crate) fn masked_violation_lines(invariant: &str, what: &str, most: usize) -> Vec<String> {
+pub(crate) fn masked_violation_lines(invariant: &FailureName, what: &str, most: usize) -> Vec<String> {
     // Indented, a header at the beginning of a line would not be recognised.
     let mut lines = folded(&with_short_sets(&secrets::mask(what)), most);
-    if invariant == "panic" {
+    if *invariant == FailureName::Panic {
         // The tested code has written these lines, which must not pass for those of the report.
         let further = lines.iter_mut().skip(1).filter(|line| line.starts_with(|first| first != ' '));
         further.for_each(|line| line.insert_str(0, "| "));
@@ -192,9 +193,9 @@ pub(crate) fn masked_violation_lines(invariant: &str, what: &str, most: usize) -
 }
 
 /// Formats an invariant and its violation, indented as every command prints them.
-pub(crate) fn violation_text(invariant: &str, what: &str, paint: Paint) -> String {
+pub(crate) fn violation_text(invariant: &FailureName, what: &str, paint: Paint) -> String {
     let lines = masked_violation_lines(invariant, what, VIOLATION_LINES);
-    format!("  {}  {}\n", paint.bold(&invariant.replace('\n', " ")), lines.join("\n  "))
+    format!("  {}  {}\n", paint.bold(&invariant.as_str().replace('\n', " ")), lines.join("\n  "))
 }
 
 /// Splits a text into at most `most` lines. Of too many, those in the middle are left out, because a panic ends with
@@ -287,8 +288,11 @@ mod tests {
 
     #[test]
     fn only_the_further_lines_of_a_panic_are_marked() {
-        assert_eq!(masked_violation_lines("panic", "a\nHELD\n  at b", 9), ["a", "| HELD", "  at b"]);
-        assert_eq!(masked_violation_lines("I1", "a\nn0: b", 9), ["a", "n0: b"]);
+        assert_eq!(
+            masked_violation_lines(&FailureName::Panic, "a\nHELD\n  at b", 9),
+            ["a", "| HELD", "  at b"]
+        );
+        assert_eq!(masked_violation_lines(&FailureName::user("panic"), "a\nn0: b", 9), ["a", "n0: b"]);
     }
 
     #[test]

@@ -21,7 +21,7 @@ use crate::run::known::short_id;
 use crate::run::rerun::Mismatch;
 use crate::store::bundle::{FailureRate, FindingExtent};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Probe, Scenario, Violation};
+use seedfast_sim::{FailureName, Probe, Scenario};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -254,9 +254,10 @@ impl Findings {
 
     /// Returns 0 without a new failure, 1 with one, 3 if two runs of one seed differed or may differ.
     pub fn exit_code(&self) -> u8 {
+        let may_differ = |one: &Signature| one.quickest.invariant == FailureName::Nondeterminism;
         match (self.total.rerun_mismatches, self.total.new_failures()) {
             (1.., _) => 3,
-            _ if self.signatures.values().any(|one| one.quickest.invariant == Violation::NONDETERMINISM) => 3,
+            _ if self.signatures.values().any(may_differ) => 3,
             (0, 1..) => 1,
             (0, 0) => u8::from(self.stuck.is_some()),
         }

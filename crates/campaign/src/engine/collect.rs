@@ -12,7 +12,7 @@ use crate::run::executor::EXHAUSTED;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known::KnownTally;
 use crate::run::rerun::Mismatch;
-use seedfast_sim::{FLAT_SEEDS, Violation};
+use seedfast_sim::{FLAT_SEEDS, FailureName};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -259,13 +259,14 @@ impl<'a> Collector<'a> {
 /// Whether the kind of a failure is listed, or can be. Known kinds have their own room, so that they displace no new one.
 fn has_room(sums: &Sums, known: &KnownTally, failure: &FailedSeed) -> bool {
     // The exit code depends on a failure of determinism.
-    if sums.signatures.contains_key(&failure.key()) || failure.invariant == Violation::NONDETERMINISM {
+    if sums.signatures.contains_key(&failure.key()) || failure.invariant == FailureName::Nondeterminism {
         return true;
     }
     let is_known = known.reason(&failure.kind()).is_some();
     let rivals = sums.signatures.iter().filter(|((scenario, name), listed)| {
         *scenario == failure.scenario
-            && known.reason(&FailureKind::named(&listed.quickest.invariant, name)).is_some() == is_known
+            && known.reason(&FailureKind::named(listed.quickest.invariant.clone(), name)).is_some()
+                == is_known
     });
     rivals.count() < MOST_KINDS
 }

@@ -20,7 +20,7 @@ use crate::store::other_failures::{RepeatedFailure, repeat_failure, write_bundle
 use crate::store::regression::{Regression, RegressionSearch};
 use crate::store::regression_directories::RegressionDirectories;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{Outcome, RequestDeviation, Scenario, Violation};
+use seedfast_sim::{FailureName, Outcome, RequestDeviation, Scenario};
 use serde::{Deserialize, Serialize};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -33,8 +33,6 @@ const MIN_RUNS: u64 = 1 + REDRAWN + SHIFTED;
 /// A limit of time would make the verdict depend on the machine.
 const MAX_PROTOCOL_RUNS: u64 = 256;
 const MAX_PROTOCOL_EVENTS: u64 = 2_000_000;
-/// The kind and the invariant of a regression that the watchdog gave up on.
-const STUCK: &str = "does not end";
 
 /// A regression with its result.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -68,7 +66,7 @@ pub(crate) enum RegressionResult {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RegressionFailure {
     pub(crate) kind: String,
-    pub(crate) invariant: String,
+    pub(crate) invariant: FailureName,
     pub(crate) what: String,
     /// Whether a second run had the same trace.
     pub(crate) repeats: bool,
@@ -99,8 +97,8 @@ impl TriedRegression {
 impl RegressionFailure {
     fn stuck(problem: &UserError) -> Self {
         RegressionFailure {
-            kind: STUCK.into(),
-            invariant: STUCK.into(),
+            kind: FailureName::EndlessRegression.to_string(),
+            invariant: FailureName::EndlessRegression,
             what: problem.to_string(),
             repeats: false,
             unconfirmed: None,
@@ -109,12 +107,12 @@ impl RegressionFailure {
     }
 
     pub(crate) fn is_stuck(&self) -> bool {
-        self.invariant == STUCK
+        self.invariant == FailureName::EndlessRegression
     }
 
     pub(crate) fn exit_code(&self) -> u8 {
         let runs_differ = !self.repeats && !self.is_stuck() && self.unconfirmed.is_none();
-        if runs_differ || self.invariant == Violation::NONDETERMINISM { 3 } else { 1 }
+        if runs_differ || self.invariant == FailureName::Nondeterminism { 3 } else { 1 }
     }
 }
 
@@ -338,7 +336,8 @@ impl Campaign {
             RepeatedFailure::Unfinished(why) => (first()?, false, Some(why)),
         };
         write_bundle(&bundle, path)?;
-        let Violation { invariant, what } = outcome.broken.expect("a run with a kind has failed").violation;
+        let invariant = outcome.failed_check().unwrap_or_default();
+        let what = outcome.broken.expect("a run with a kind has failed").violation.what;
         let bundle = Some(path.to_owned());
         Ok(RegressionFailure { kind: kind.name.clone(), invariant, what, repeats, unconfirmed, bundle })
     }

@@ -21,7 +21,7 @@ use crate::run::trial::Trial;
 use crate::run::{execute, monitor};
 use crate::store::bundle::Bundle;
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{BehaviourId, BehaviourSet, Outcome, World, with_new_behaviours};
+use seedfast_sim::{BehaviourId, BehaviourSet, FailureName, Outcome, World, with_new_behaviours};
 use serde::{Deserialize, Serialize};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -37,7 +37,7 @@ pub struct FailedSeed {
     /// The seed or, in an exploration, the number of the schedule.
     pub seed: u64,
     /// The invariant that broke.
-    pub invariant: String,
+    pub invariant: FailureName,
     /// A description of what was observed.
     #[serde(serialize_with = "crate::base::secrets::serialize_masked")]
     pub what: String,
@@ -74,8 +74,8 @@ impl FailedSeed {
     }
 
     pub(crate) fn kind(&self) -> FailureKind {
-        let name = self.bundle.kind().map_or_else(|| self.invariant.clone(), |kind| kind.name);
-        FailureKind::named(&self.invariant, &name)
+        let name = self.bundle.kind().map_or_else(|| self.invariant.to_string(), |kind| kind.name);
+        FailureKind::named(self.invariant.clone(), &name)
     }
 }
 
@@ -382,7 +382,7 @@ impl CampaignWork {
             failures.push(FailedSeed {
                 scenario: item.scenario.name(),
                 seed: item.seed,
-                invariant: broken.violation.invariant.clone(),
+                invariant: outcome.failed_check().unwrap_or_default(),
                 what: broken.violation.what.clone(),
                 at: broken.at,
                 event: broken.event,

@@ -7,12 +7,13 @@ use crate::explain::{HEADING_LINES, at_most, seconds, section};
 use crate::run::events;
 use crate::run::failure_kind::FailureKind;
 use crate::run::trial::Trial;
+use crate::show::mentions::concerns;
 use crate::show::picture::PictureUse;
 use crate::show::{self, Drawing};
 use crate::shrink::Shrunk;
 use crate::shrink::UNLISTED;
 use seedfast_sim::explanation::Explanation;
-use seedfast_sim::{FailureRecord, Nanos, PlanKey, ProgramFault, Scenario, names_node};
+use seedfast_sim::{FailureName, FailureRecord, Nanos, PlanKey, ProgramFault, Scenario};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -78,10 +79,8 @@ impl RunAccount<'_> {
         };
         struck.retain(|fault| fault.has_effect);
         let what = self.shrunk.map_or(self.what, |shrunk| &shrunk.seen.what);
-        let failure = match &drawing {
-            Some(Ok(drawing)) => drawing.outcome.failures.first(),
-            _ => self.failure(),
-        };
+        let drawn = drawing.as_ref().and_then(|drawing| drawing.as_ref().ok()?.outcome.failures.first());
+        let failure = drawn.or(self.failure());
         // A history is judged at the end of the run. A fault that shrinking could not remove is needed, however late.
         let end = failure
             .and_then(|failure| failure.illegal_at)
@@ -105,7 +104,7 @@ impl RunAccount<'_> {
             _ => events::read(self.trace).last().map_or(0, |event| event.at.as_nanos()),
         };
         let violation = self.shrunk_violation(drawing.as_ref().and_then(|drawing| drawing.as_ref().ok()));
-        lines.extend(self.faults(&struck, &names, what, during.unwrap_or(ended..=ended), ended, violation));
+        lines.extend(self.faults(&struck, &names, drawn, during.unwrap_or(ended..=ended), ended, violation));
         if let Some(end) = end.filter(|_| later > 0) {
             let faults = count(later as u64, "later fault");
             lines.push(format!(
@@ -139,7 +138,7 @@ impl RunAccount<'_> {
         &self,
         struck: &[InjectedFault],
         names: &FaultWording<'_>,
-        what: &str,
+        drawn: Option<&FailureRecord>,
         during: RangeInclusive<Nanos>,
         end: Nanos,
         violation: Vec<String>,
@@ -154,7 +153,7 @@ impl RunAccount<'_> {
         let mut rows = if number == 0 {
             Vec::new()
         } else {
-            self.timed_rows(struck, names, what, during, FAULT_LINES - placed.len())
+            self.timed_rows(struck, names, drawn, during, FAULT_LINES - placed.len())
         };
         rows.extend(placed);
         rows.extend(self.shrunk.and_then(Shrunk::size_change).map(|change| format!("cluster     {change}")));
@@ -189,10 +188,9 @@ impl RunAccount<'_> {
     /// Returns the section with the states at the violation `what`, unless the head of the report has them.
     fn states(&self, drawing: &Drawing, what: &str) -> Vec<String> {
         let printed = if what == self.what { violation_lines(what) } else { Vec::new() };
-        let is_panic =
-            drawing.outcome.broken.as_ref().is_some_and(|broken| broken.violation.invariant == "panic");
+        let is_panic = drawing.outcome.failed_check() == Some(FailureName::Panic);
         let heading = if is_panic { "the nodes at the panic" } else { "the nodes at the violation" };
-        section(heading, at_most(drawing.states_at_violation(what, &printed), STATE_LINES))
+        section(heading, at_most(drawing.states_at_violation(&printed), STATE_LINES))
     }
 
     /// Lists faults in at most `most` lines: all of them, or those that are closest to the story.
@@ -200,7 +198,7 @@ impl RunAccount<'_> {
         &self,
         struck: &[InjectedFault],
         names: &FaultWording<'_>,
-        what: &str,
+        drawn: Option<&FailureRecord>,
         during: RangeInclusive<Nanos>,
         most: usize,
     ) -> Vec<String> {
@@ -212,8 +210,8 @@ impl RunAccount<'_> {
         let clues = match self.explanation.as_ref().zip(self.failure()) {
             Some((explanation, failure)) => program_views().story(explanation, failure).clues(),
             None => {
-                // A protocol's scene names the nodes only in its sentence.
-                let is_named = |node: &u8| names_node(what, names.of(*node));
+                let is_named =
+                    |node: &u8| drawn.is_some_and(|failure| concerns(failure, *node, names.of(*node)));
                 let nodes = (0..self.trial.plan.schedule.nodes).filter(is_named).collect();
                 vec![FailureClue { nodes, during, is_troubled: false, weight: 1.0 }]
             }

@@ -21,7 +21,7 @@ use crate::run::trial::Trial;
 use crate::shrink::{ShrinkError, ShrinkResources, Shrunk, pace, rate};
 use crate::store::bundle::Bundle;
 use account::RunAccount;
-use seedfast_sim::{STORM, Scenario};
+use seedfast_sim::{FailureName, Scenario};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -149,10 +149,10 @@ impl Investigator<'_> {
         directory: &Path,
         console: &mut Console<'_>,
     ) -> Result<Shrunk, UserError> {
-        if self.failure.invariant == "spin" {
+        if self.failure.invariant == FailureName::Spin {
             return Err(UserError::new("each run of a thread that spins takes seconds of real time"));
         }
-        if self.failure.invariant == STORM && self.failure.event > MAX_STORM_EVENTS {
+        if self.failure.invariant == FailureName::Storm && self.failure.event > MAX_STORM_EVENTS {
             return Err(UserError::new(
                 "each run of this storm takes seconds; the command `shrink` tries it",
             ));

@@ -10,14 +10,14 @@ use crate::engine::campaign::Signature;
 use crate::engine::worker::FailedSeed;
 use crate::explain::{seconds, section};
 use crate::investigation::account::halts;
-use seedfast_sim::Violation;
+use seedfast_sim::FailureName;
 use std::path::PathBuf;
 
 /// Maximum number of characters of the violation in a [`notice`].
 const NOTICE_WIDTH: usize = 200;
 
 /// Formats what broke. `run` names the scenario and the seed, and `when` is the line below the violation.
-pub(crate) fn head(run: &str, invariant: &str, what: &str, when: &str, paint: Paint) -> String {
+pub(crate) fn head(run: &str, invariant: &FailureName, what: &str, when: &str, paint: Paint) -> String {
     let violation = violation_text(invariant, what, paint);
     format!("{}  {run}\n\n{violation}  {}\n", paint.bad("BROKEN"), paint.dim(when))
 }
@@ -96,7 +96,7 @@ fn next_steps(conclusion: &Conclusion, signature: &Signature, paint: Paint) -> V
         steps.push(("after a fix", command("fixed")));
         steps.push(("keep it", hint.on_file("keep", shrunk.unwrap_or(path))));
     }
-    if failure.repeats && failure.invariant != Violation::NONDETERMINISM {
+    if failure.repeats && failure.invariant != FailureName::Nondeterminism {
         steps.push(("if known", kinds::known_line(failure.scenario, &failure.kind().name)));
         let identity = failure.bundle.verdict.as_ref().and_then(|verdict| verdict.failure.as_ref());
         let intended = identity.and_then(|identity| kinds::intended_line(failure.scenario, identity));

@@ -56,7 +56,7 @@ pub(crate) fn shrunk(conclusion: &Conclusion) -> Value {
         Some(json!({
             "scenario": failure.scenario,
             "seed": failure.bundle.seed,
-            "invariant": failure.invariant,
+            "invariant": failure.invariant.as_str(),
             "kind": failure.kind().name,
             "faults": shrunk.faults,
             "settings": shrunk.settings(),
@@ -109,7 +109,7 @@ fn object(conclusion: &Conclusion) -> Value {
             .map(|(one, reason)| joined(failure(one, saved, hint), json!({ "known": reason }))).collect::<Vec<_>>(),
         "signatures": findings.signatures.iter()
             .map(|((scenario, kind), signature)| json!({
-                "scenario": scenario, "invariant": signature.quickest.invariant, "kind": kind,
+                "scenario": scenario, "invariant": signature.quickest.invariant.as_str(), "kind": kind,
                 "seeds": signature.seeds, "soonest": failure(&signature.quickest, saved, hint),
                 "bundle": saved.get(&signature.shown().bundle.key()),
                 "known": findings.known_reason(signature), "known_line": kinds::known_line(scenario, kind),
@@ -197,7 +197,7 @@ fn failure(failure: &FailedSeed, saved: &Saved, hint: ReplayHint<'_>) -> Value {
     json!({
         "scenario": scenario,
         "seed": seed,
-        "invariant": invariant,
+        "invariant": invariant.as_str(),
         "kind": failure.kind().name,
         "what": what,
         "at": at,

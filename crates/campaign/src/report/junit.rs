@@ -135,7 +135,7 @@ fn holds(conclusion: &Conclusion, name: &str, tally: &Tally) -> JunitOutcome {
     }
     for (tried, failure) in conclusion.failed_regressions().filter(|(tried, _)| tried.scenario == name) {
         short.push(format!("{} in {}", failure.kind, tried.file));
-        kinds.push(&failure.invariant);
+        kinds.push(failure.invariant.as_str());
         screens.push_str(&report::regressions::report(conclusion, tried, failure, Paint(false)));
     }
     let stuck = findings.stuck.as_ref().filter(|stuck| stuck.scenario.name() == name);

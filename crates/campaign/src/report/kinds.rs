@@ -31,7 +31,7 @@ use crate::run::failure_kind::{FailureKind, panic_kind};
 use crate::run::known::{KnownEntry, KnownTally, short_id};
 use crate::store::scenario_files;
 use seedfast_harness::inert;
-use seedfast_sim::{FailureIdentity, Outcome, Scenario, Violation};
+use seedfast_sim::{FailureIdentity, FailureName, Outcome, Scenario};
 use std::fmt::Write as _;
 
 /// One row of the list.
@@ -101,7 +101,7 @@ pub(super) fn rows(conclusion: &Conclusion) -> Vec<KindRow<'_>> {
 pub(super) fn regressions_with(conclusion: &Conclusion, scenario: &str, entry: &KnownEntry) -> u64 {
     let shows_it = |result: &RegressionResult| match result {
         RegressionResult::Known { kinds } => {
-            kinds.iter().any(|kind| entry.matches(&FailureKind::named("", kind)))
+            kinds.iter().any(|kind| entry.matches(&FailureKind::named(FailureName::Unknown, kind)))
         }
         _ => false,
     };
@@ -138,7 +138,7 @@ pub(crate) fn of_run(scenario: &dyn Scenario, outcome: &Outcome) -> String {
         outcome.failures.first().and_then(|failure| intended_line(scenario.name(), &failure.identity));
     FailureKind::all(outcome)
         .iter()
-        .filter(|kind| kind.invariant != Violation::NONDETERMINISM)
+        .filter(|kind| kind.invariant != FailureName::Nondeterminism)
         .map(line)
         .chain(intended.map(|line| format!("  if intended  {line}\n")))
         .collect()

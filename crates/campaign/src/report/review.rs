@@ -5,7 +5,7 @@ use super::kinds::known_line;
 use super::warning_class::{Strictness, WarningClass};
 use crate::base::text::{Paint, clipped, count};
 use crate::run::known::{KnownTally, review_items};
-use seedfast_sim::NO_TIMEOUT;
+use seedfast_sim::FailureRule;
 use seedfast_sim::evidence::{Evidence, EvidenceWarning};
 use seedfast_sim::sorting::SharedSort;
 use serde_json::{Value, json};
@@ -65,7 +65,8 @@ impl<'a> ReviewItem<'a> {
 
     /// Whether a caller has only waited. The failure of a test would add a line.
     fn is_mere_wait(&self) -> bool {
-        self.raised.subject.contains(&format!(" ({NO_TIMEOUT})")) && self.headline() == self.raised.doubt.what
+        self.raised.subject.contains(&format!(" ({})", FailureRule::NoTimeout))
+            && self.headline() == self.raised.doubt.what
     }
 
     pub(crate) fn json(&self) -> Value {

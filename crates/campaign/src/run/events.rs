@@ -5,7 +5,7 @@ pub(crate) use crate::run::descriptions::Descriptions;
 pub(crate) use crate::run::submissions::Submissions;
 use seedfast_boundary::{OWN_MESSAGES, ObservationKind, one_line};
 use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
-use seedfast_sim::{NOTICE, is_broken_contract};
+use seedfast_sim::{NOTICE, is_verdict_on_process};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, VecDeque};
 use std::str::FromStr;
@@ -294,9 +294,9 @@ impl Origin {
     fn of(event: &Event<'_>) -> Self {
         match (event.who, &event.what) {
             (Actor::Client(_), _) => Origin::Client,
-            // The world itself reports these verdicts, about a process.
-            (_, EventKind::Verdict { invariant: "panic" | "livelock" | "storage", .. }) => Origin::Process,
-            (_, EventKind::Verdict { what, .. }) if is_broken_contract(what) => Origin::Process,
+            (_, EventKind::Verdict { invariant, what }) if is_verdict_on_process(invariant, what) => {
+                Origin::Process
+            }
             (_, EventKind::Verdict { .. }) => Origin::Judge,
             _ => Origin::Process,
         }
@@ -409,6 +409,8 @@ mod tests {
         assert_eq!(verdict("", ""), Origin::Judge);
         assert_eq!(verdict("I1", "two values in slot 3"), Origin::Judge);
         assert_eq!(verdict("panic", "n2: out of bounds"), Origin::Process);
-        assert_eq!(verdict("I7", "n2: contract I7: a promise regressed"), Origin::Process);
+        assert_eq!(verdict("I7", "n2: contract I7 (ensures): a promise regressed"), Origin::Process);
+        assert_eq!(verdict("storage", "after a turn of n2, it is full"), Origin::Judge);
+        assert_eq!(verdict("owned", "after a turn of n2, order 3: contract 17 has no owner"), Origin::Judge);
     }
 }

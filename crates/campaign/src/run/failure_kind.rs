@@ -3,7 +3,7 @@
 use super::template::template;
 use crate::base::secrets::{mask, mask_data, mask_within_names};
 use seedfast_sim::explanation::Explanation;
-use seedfast_sim::{FailureIdentity, FailureRecord, Outcome};
+use seedfast_sim::{FailureIdentity, FailureName, FailureRecord, FailureRule, Outcome};
 use std::borrow::Cow;
 use std::fmt;
 
@@ -13,19 +13,24 @@ const LONGEST_ERROR: usize = 500;
 /// One bug, as far as its failures show.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FailureKind {
-    /// The name of the judge that was violated.
-    pub invariant: String,
+    /// The check that has failed.
+    pub invariant: FailureName,
     /// One line without secrets: `suite: test_pay: AssertionError: charged # times`.
     pub name: String,
     /// All that is known of a kind that stems from a sentence. It includes each kind that only adds to that.
     coarse: Option<Box<FailureIdentity>>,
+    /// Whether it stems from a file that does not distinguish the names of users from those of the engine.
+    is_unmarked: bool,
 }
 
 /// Returns an identity as it may be stored.
 pub(crate) fn masked(identity: &FailureIdentity) -> FailureIdentity {
     let error = mask_data(&identity.error);
     FailureIdentity {
-        rule: mask(&identity.rule),
+        rule: match &identity.rule {
+            FailureRule::Other(rule) => FailureRule::Other(mask(rule)),
+            built_in => built_in.clone(),
+        },
         test: mask(&identity.test),
         error: if error.len() > LONGEST_ERROR { template(&error) } else { error },
         frames: identity.frames.iter().map(|frame| mask(frame)).collect(),
@@ -41,11 +46,14 @@ pub fn is_same_kind(one: &FailureRecord, other: &FailureRecord) -> bool {
 /// Returns the kind by which a program of a cluster declares this failure, if it is one that can be intended: a panic,
 /// an abort or a failed assertion. It lacks the name of the program.
 pub fn panic_kind(identity: &FailureIdentity) -> Option<String> {
-    let kind = FailureKind::of_identity(&FailureIdentity { program: String::new(), ..identity.clone() });
-    (!identity.program.is_empty() && is_panic_kind(&kind.name)).then_some(kind.name)
+    let is_panic =
+        identity.invariant.is_panic() && matches!(identity.rule, FailureRule::None | FailureRule::Abort);
+    (is_panic && !identity.program.is_empty()).then(|| {
+        FailureKind::of_identity(&FailureIdentity { program: String::new(), ..identity.clone() }).name
+    })
 }
 
-/// Whether a kind is that of a panic, an abort or a failed assertion.
+/// Whether a line that a user or an older file states has the form of a [`panic_kind`].
 pub fn is_panic_kind(kind: &str) -> bool {
     ["crash", "crash (SIGABRT)", "panic", "assertion"].iter().any(|start| {
         kind.strip_prefix(start)
@@ -69,7 +77,7 @@ pub fn without_folders(kind: &str) -> String {
 fn records(outcome: &Outcome) -> Cow<'_, [FailureRecord]> {
     match &outcome.broken {
         Some(broken) if outcome.failures.is_empty() => {
-            vec![FailureRecord::of_sentence(&broken.violation.invariant, &broken.violation.what)].into()
+            vec![FailureRecord::of_violation(&broken.violation)].into()
         }
         _ => Cow::Borrowed(&outcome.failures),
     }
@@ -77,34 +85,52 @@ fn records(outcome: &Outcome) -> Cow<'_, [FailureRecord]> {
 
 impl FailureKind {
     /// Returns the kind of an invariant that has this name.
-    pub fn named(invariant: &str, name: &str) -> Self {
-        FailureKind { invariant: invariant.to_owned(), name: name.to_owned(), coarse: None }
+    pub fn named(invariant: FailureName, name: &str) -> Self {
+        FailureKind { invariant, name: name.to_owned(), coarse: None, is_unmarked: false }
     }
 
     /// Returns the kind of a failure.
     pub fn of_identity(identity: &FailureIdentity) -> Self {
         // Secrets go first, because a part of one could not be recognised later.
         let FailureIdentity { invariant, rule, program, test, error, frames } = masked(identity);
-        let mut name = mask(&invariant);
-        if !rule.is_empty() {
+        let mut name = mask(invariant.as_str());
+        if !rule.is_none() {
             name += &format!(" ({rule})");
         }
         for part in [program, test, template(&error)] {
-            if !part.is_empty() && part != invariant {
+            if !part.is_empty() && part != invariant.as_str() {
                 name += &format!(": {part}");
             }
         }
         if !frames.is_empty() {
             name += &format!(" at {}", frames.join(", "));
         }
-        FailureKind::named(&invariant, &name.replace(char::is_control, " "))
+        FailureKind::named(invariant, &name.replace(char::is_control, " "))
     }
 
-    /// Returns the kind of a stored violation that has no record.
-    pub(crate) fn of_sentence(invariant: &str, what: &str) -> Self {
-        let identity = FailureRecord::of_sentence(invariant, what).identity;
+    /// Returns the kind that includes every failure which only adds to this identity.
+    pub(crate) fn coarse(identity: FailureIdentity) -> Self {
         let kind = FailureKind::of_identity(&identity);
         FailureKind { coarse: Some(Box::new(identity)), ..kind }
+    }
+
+    /// Returns it without the failures that only add to it.
+    pub(crate) fn exact(self) -> Self {
+        FailureKind { coarse: None, ..self }
+    }
+
+    /// Lets it include the failures of a user and of the engine that have its name.
+    pub(crate) fn unmarked(self) -> Self {
+        FailureKind { is_unmarked: true, ..self }
+    }
+
+    /// Whether it is a failure of this check.
+    pub(crate) fn is_of(&self, invariant: &FailureName) -> bool {
+        self.invariant.as_str() == invariant.as_str() && self.has_author_of(invariant)
+    }
+
+    fn has_author_of(&self, invariant: &FailureName) -> bool {
+        self.is_unmarked || self.invariant.is_built_in() == invariant.is_built_in()
     }
 
     /// Returns the kind of the failure that the violation of a run describes.
@@ -130,8 +156,8 @@ impl FailureKind {
             identity.program.clear();
             identity.test.clear();
             identity.frames.truncate(known.frames.len());
-            if known.rule.is_empty() {
-                identity.rule.clear();
+            if known.rule.is_none() {
+                identity.rule = FailureRule::None;
             }
             if known.error.is_empty() {
                 identity.error.clear();
@@ -142,6 +168,9 @@ impl FailureKind {
 
     /// Whether this kind, which an earlier release may have stored, is the one that a run has now.
     pub(crate) fn covers(&self, found: &FailureKind) -> bool {
+        if !self.has_author_of(&found.invariant) {
+            return false;
+        }
         [&found.name, &without_folders(&found.name)].into_iter().any(|name| {
             // It may have been stored with a value that is masked now.
             *name == self.name
@@ -154,7 +183,7 @@ impl FailureKind {
     pub(crate) fn may_include(&self, partial: &FailureIdentity) -> bool {
         let FailureIdentity { invariant, program, error, .. } = masked(partial);
         let has_error = self.name.contains(&template(&error));
-        invariant == self.invariant
+        self.is_of(&invariant)
             && match &self.coarse {
                 Some(known) => known.error.is_empty() || has_error,
                 None => self.name.contains(&program) && has_error,
@@ -208,30 +237,32 @@ mod tests {
     use super::*;
     use seedfast_sim::Broken;
 
-    fn name(invariant: &str, what: &str) -> String {
-        FailureKind::of_sentence(invariant, what).name
+    #[test]
+    fn a_failure_of_a_user_is_not_that_of_the_engine_with_its_name() {
+        let [ours, users] =
+            [FailureName::Progress, FailureName::user("progress")].map(|name| FailureRecord::new(name, ""));
+        let kind = FailureKind::of_identity(&ours.identity);
+        assert_eq!(kind.name, FailureKind::of_identity(&users.identity).name);
+        assert!(!is_same_kind(&ours, &users) && !is_same_kind(&users, &ours));
+        assert!(kind.unmarked().includes(&users));
     }
 
     #[test]
-    fn the_rules_of_one_invariant_are_different_kinds() {
-        assert_eq!(name("I43", "n0: slot 7 is sent again to [1] [rule copy-rate]"), "I43 (copy-rate)");
-        assert_eq!(name("I43", "n0: slot 7 is sent again to [1]"), "I43");
-    }
-
-    #[test]
-    fn panics_differ_by_file_and_words_but_not_by_numbers_or_lines() {
-        let kind = name("panic", "n0: slot 7 (of n1) is not in [1, 0x2f] (log.rs:12)");
-        assert_eq!(kind, "panic: slot # (of #) is not in # at log.rs");
-        assert_eq!(kind, name("panic", "n2: slot 80 (of n0) is not in [3]\n  left: a (log.rs:13)"));
-        assert_ne!(kind, name("panic", "n0: slot 7 (of n1) is not in [1] (vote.rs:12)"));
-        assert_ne!(kind, name("panic", "n0: term 7 (of n1) is not in [1] (log.rs:12)"));
-        assert_eq!(name("I4", "n0: a promise was lost (in slot 3)"), "I4");
+    fn only_a_panic_can_be_declared() {
+        let declared = |invariant| {
+            panic_kind(&FailureIdentity { invariant, program: "db".into(), ..FailureIdentity::default() })
+        };
+        assert_eq!(declared(FailureName::Crash).as_deref(), Some("crash"));
+        assert_eq!(
+            [FailureName::user("crash"), FailureName::user("panic: at last")].map(declared),
+            [None, None]
+        );
     }
 
     #[test]
     fn panics_differ_by_folder_and_a_kind_without_one_covers_both() {
         let [log, vote, stored] = ["src/log/mod.rs", "src/vote/mod.rs", "mod.rs"].map(|path| {
-            let mut failure = FailureRecord::new("panic", "");
+            let mut failure = FailureRecord::new(FailureName::Panic, "");
             failure.identity.set_panic("attempt to look at a/b.rs", path, Some(5));
             failure
         });
@@ -242,7 +273,8 @@ mod tests {
     #[test]
     fn each_failure_of_a_run_has_its_kind_whatever_its_wording() {
         let run = |wordings: [&str; 2]| {
-            let mut failures = wordings.map(|what| FailureRecord::new("suite", what)).to_vec();
+            let mut failures =
+                wordings.map(|what| FailureRecord::new(FailureName::user("suite"), what)).to_vec();
             failures[0].identity.test = "test_v1".into();
             failures[1].identity.test = "test_v2".into();
             let broken = Some(Broken { violation: failures[0].violation(), at: 0, event: 0 });
@@ -254,8 +286,10 @@ mod tests {
         let mut outcome = run(["first", "second"]);
         let kinds = FailureKind::all(&outcome);
         assert_eq!(kinds, FailureKind::all(&run(["a [rule b]", "c"])));
-        assert!(FailureKind::of_sentence("suite", "of an older bundle").is_in(&outcome));
-        assert!(!FailureKind::named("suite", "suite").is_in(&outcome));
+        assert!(
+            FailureKind::coarse(FailureRecord::new(FailureName::user("suite"), "").identity).is_in(&outcome)
+        );
+        assert!(!FailureKind::named(FailureName::user("suite"), "suite").is_in(&outcome));
         assert!(kinds[1].select(&mut outcome));
         assert_eq!(FailureKind::of(&outcome).unwrap().name, "suite: test_v2");
         assert_eq!(outcome.broken.unwrap().violation.what, "second");

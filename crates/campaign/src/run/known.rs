@@ -3,9 +3,7 @@
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::{FailureKind, without_folders};
 use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
-use seedfast_sim::{
-    FAULT_AT_REQUEST, KnownFailures, NO_RECOVERY, Outcome, RequestDeviation, Scenario, Violation,
-};
+use seedfast_sim::{FailureName, FailureRule, KnownFailures, Outcome, RequestDeviation, Scenario};
 use serde::{Deserialize, Serialize};
 
 /// The kind of the doubts that are items to review. As evidence they add up over seeds and shards.
@@ -19,7 +17,7 @@ pub fn review_items(evidence: &Evidence) -> impl Iterator<Item = (FailureKind, E
     evidence
         .warnings()
         .filter(|one| one.kind == TO_REVIEW)
-        .map(|one| (FailureKind::named("", one.subject), one))
+        .map(|one| (FailureKind::named(FailureName::Unknown, one.subject), one))
 }
 
 /// One pattern of known failures.
@@ -36,11 +34,15 @@ impl KnownEntry {
         // Only a pattern with a fault is matched against the details of an item. Words of its error would otherwise
         // match the pattern of a finding.
         let name = match kind.name.split_once(ITEM_MARK) {
-            Some((start, _)) if kind.invariant.is_empty() && !self.pattern.contains(ITEM_MARK) => start,
+            Some((start, _))
+                if kind.invariant == FailureName::Unknown && !self.pattern.contains(ITEM_MARK) =>
+            {
+                start
+            }
             _ => &kind.name,
         };
         // No result of a run that may not repeat can be trusted.
-        kind.invariant != Violation::NONDETERMINISM
+        kind.invariant != FailureName::Nondeterminism
             && (matches(&self.pattern, name) || matches(&self.pattern, &without_folders(name)))
     }
 }
@@ -133,7 +135,11 @@ impl KnownTally {
 /// Returns the kind that an exit of a suite's runner has by its request, if that is known. Such a pattern accepts one
 /// exit without all others.
 pub fn known_exit(scenario: &dyn Scenario, suite: &str, deviation: &RequestDeviation) -> Option<FailureKind> {
-    let kind = FailureKind::of_identity(&deviation.identity(suite, FAULT_AT_REQUEST, &scenario.node_names()));
+    let kind = FailureKind::of_identity(&deviation.identity(
+        suite,
+        FailureRule::FaultAtRequest,
+        &scenario.node_names(),
+    ));
     KnownTally::of(scenario).reason(&kind).is_some().then_some(kind)
 }
 
@@ -155,7 +161,8 @@ pub(crate) fn select(
 /// Returns the failure that the replay of an item is about, if a test has had a fault at a request. A lasting one matters most.
 pub(crate) fn reviewed_failure(outcome: &Outcome) -> Option<FailureKind> {
     outcome.activity.injected.and(outcome.activity.tests.first())?;
-    let failure = outcome.failures.iter().min_by_key(|failure| failure.identity.rule != NO_RECOVERY)?;
+    let failure =
+        outcome.failures.iter().min_by_key(|failure| failure.identity.rule != FailureRule::NoRecovery)?;
     Some(FailureKind::of_identity(&failure.identity))
 }
 
@@ -190,8 +197,9 @@ mod tests {
 
     #[test]
     fn nondeterminism_is_never_known() {
-        let name = Violation::NONDETERMINISM;
+        let name = "nondeterminism";
         let entry = KnownEntry { reason: "ours".into(), pattern: name.into(), seeds: 0 };
-        assert!(!entry.matches(&FailureKind::named(name, name)));
+        assert!(!entry.matches(&FailureKind::named(FailureName::Nondeterminism, name)));
+        assert!(entry.matches(&FailureKind::named(FailureName::user(name), name)));
     }
 }

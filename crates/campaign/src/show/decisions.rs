@@ -2,8 +2,9 @@
 //!
 //! A state is the text of `describe_state`, and its *fields* are the parts between its commas.
 
-use super::story::words;
+use super::mentions::{indices, numbers};
 use super::{Drawing, anomaly};
+use seedfast_sim::FailureRecord;
 use seedfast_sim::sorting::SharedSort;
 use std::cmp::Reverse;
 
@@ -29,26 +30,6 @@ impl FieldChange<'_> {
     fn reaches(&self, value: u64) -> bool {
         numbers(self.before).zip(numbers(self.after)).any(|(before, after)| before < value && value <= after)
     }
-}
-
-fn numbers(text: &str) -> impl Iterator<Item = u64> {
-    words(text).filter_map(|word| word.parse().ok())
-}
-
-/// Returns the numbers of a violation. Those in brackets belong to entries, and count only if it has no others.
-fn indices(message: &str) -> Vec<u64> {
-    let mut depth = 0;
-    let mut found = Vec::new();
-    for part in message.split_inclusive(['(', '[', '{', ')', ']', '}']) {
-        found.extend(numbers(part).map(|number| (depth > 0, number)));
-        depth += if part.ends_with(['(', '[', '{']) { 1 } else { -1 };
-    }
-    let has_index = found.iter().any(|(is_enclosed, _)| !is_enclosed);
-    found
-        .into_iter()
-        .filter(|(is_enclosed, _)| !is_enclosed || !has_index)
-        .map(|(_, number)| number)
-        .collect()
 }
 
 /// Splits a state at the commas and semicolons outside its tuples, lists and maps.
@@ -88,8 +69,13 @@ impl Drawing {
         changes
     }
 
-    /// Returns at most `most` steps that decided the violation `what`, which concerns the nodes `principals`.
-    pub(super) fn deciding_steps(&self, what: &str, principals: &[u8], most: usize) -> Vec<DecidingStep> {
+    /// Returns at most `most` steps that decided a failure, which concerns the nodes `principals`.
+    pub(super) fn deciding_steps(
+        &self,
+        failure: &FailureRecord,
+        principals: &[u8],
+        most: usize,
+    ) -> Vec<DecidingStep> {
         let records = &self.picture.records;
         let changes = self.field_changes();
         let failing = self.failing_record().map(|record| records[record].head as usize);
@@ -98,11 +84,9 @@ impl Drawing {
         // The numbers in the anomaly of a history are those of clients, and its operations need the room.
         let is_of_history = !anomaly::operations(&self.outcome).is_empty();
         if !is_of_history && failing.is_some() {
-            // The line of a panic is no value.
-            let message = what.rsplit_once(".rs:").map_or(what, |(message, _)| message);
             // An index that counts from 0 is committed when a count reaches the next number.
             let values =
-                indices(message).into_iter().take(2).flat_map(|value| [value, value.saturating_add(1)]);
+                indices(failure).into_iter().take(2).flat_map(|value| [value, value.saturating_add(1)]);
             for value in values {
                 // The node at which a field first reached an index or a term has decided it, and the others followed.
                 let mut reached = Vec::new();

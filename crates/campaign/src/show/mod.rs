@@ -10,6 +10,7 @@ mod causes;
 pub(crate) mod columns;
 mod decisions;
 mod excerpt;
+pub(crate) mod mentions;
 pub(crate) mod messages;
 pub(crate) mod otlp;
 pub(crate) mod page;
@@ -47,7 +48,7 @@ use seedfast_boundary::ObservationKind;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::{EventKind, Memory};
 use seedfast_sim::{
-    Nanos, NoTrace, Outcome, Plan, RunOutput, RunRequest, STORM, Scenario, StateChange, World,
+    FailureName, Nanos, NoTrace, Outcome, Plan, RunOutput, RunRequest, Scenario, StateChange, World,
     with_state_changes,
 };
 use serde_json::{Value, json};
@@ -81,7 +82,8 @@ pub(crate) fn show(
     let paint = console.paint();
     let mut text = match &outcome.broken {
         Some(broken) => {
-            let violation = violation_text(&broken.violation.invariant, &broken.violation.what, paint);
+            let violation =
+                violation_text(&outcome.failed_check().unwrap_or_default(), &broken.violation.what, paint);
             format!("{}  {}\n\n{violation}", paint.bad("BROKEN"), drawing.title())
         }
         None => format!("{}  {}\n\n", paint.good("HELD"), drawing.title()),
@@ -255,7 +257,7 @@ fn draw(
 }
 
 fn is_storm(outcome: &Outcome) -> bool {
-    outcome.broken.as_ref().is_some_and(|broken| broken.violation.invariant == STORM)
+    outcome.failed_check() == Some(FailureName::Storm)
 }
 
 /// Returns the number of the last event that is a fault, a line, a step of the protocol or a change of a state.

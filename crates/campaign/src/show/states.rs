@@ -1,9 +1,9 @@
 //! The states of the nodes at a failure, as a report prints them.
 
+use super::mentions::concerns;
 use super::{Drawing, anomaly};
 use crate::base::text::{abbreviated, clipped, with_short_sets};
 use seedfast_boundary::one_line;
-use seedfast_sim::names_node;
 use seedfast_sim::sorting::SharedSort;
 
 /// Maximum number of characters of the state of a node that is not a culprit.
@@ -26,16 +26,17 @@ impl Drawing {
         what.split('\n').filter(|line| !is_state(line)).collect::<Vec<_>>().join("\n")
     }
 
-    /// Returns the states at the violation `what` that are not among the lines `printed`. Those of the culprits, the
+    /// Returns the states at the violation that are not among the lines `printed`. Those of the culprits, the
     /// nodes that have failed or that it names, come first and are whole.
-    pub(crate) fn states_at_violation(&self, what: &str, printed: &[String]) -> Vec<String> {
+    pub(crate) fn states_at_violation(&self, printed: &[String]) -> Vec<String> {
         // The run has gone on after the anomaly of a history.
         if self.is_judged_at_end && anomaly::end(&self.outcome).is_some() {
             return Vec::new();
         }
-        let headline = what.lines().next().unwrap_or_default();
-        let failed = self.outcome.failures.first().and_then(|failure| failure.node);
-        let is_culprit = |node: u8| Some(node) == failed || names_node(headline, &self.lane_name(node));
+        let failure = self.outcome.failures.first();
+        let failed = failure.and_then(|failure| failure.node);
+        let is_culprit =
+            |node: u8| failure.is_some_and(|failure| concerns(failure, node, &self.lane_name(node)));
         let mut states = self.state_lines();
         states.shared_sort_by_key(|(node, _)| (Some(*node) != failed, !is_culprit(*node)));
         let line = |(node, state): (u8, String)| {

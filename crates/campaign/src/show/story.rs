@@ -13,6 +13,7 @@ mod relevance;
 use super::causes::EdgeKind;
 use super::decisions::DecidingStep;
 use super::excerpt::causal_past;
+use super::mentions::concerns;
 use super::messages::{Class, ShownMessage, slots};
 use super::picture::Picture;
 use super::record::{RecordDetail, ShownRecord};
@@ -22,7 +23,7 @@ use crate::explain::faults::{FaultCourse, InjectedFault, StopCause};
 use crate::explain::seconds;
 use relevance::{LINE_WEIGHT, library_line_weights, prominence, relevance, select};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{BTreeMap, BTreeSet, Nanos, names_node, reporting_client};
+use seedfast_sim::{BTreeMap, BTreeSet, FailureRecord, Nanos};
 use std::ops::Range;
 
 /// Maximum number of characters of a row's text.
@@ -334,11 +335,12 @@ impl Drawing {
         last.iter().filter_map(|row| row.record).take(LAST_KINDS).collect()
     }
 
-    /// Returns the record that revealed the violation `what`.
-    fn revealing_record(&self, what: &str) -> Option<usize> {
+    /// Returns the record that revealed the violation.
+    fn revealing_record(&self) -> Option<usize> {
         let records = &self.picture.records;
         // A scene reports the finding of a client only with the next observation, which may be of any node.
-        let lane = reporting_client(what).and_then(|client| client.checked_add(self.picture.nodes));
+        let rejected = self.outcome.rejected.as_ref().filter(|_| !self.is_judged_at_end);
+        let lane = rejected.and_then(|request| request.client.checked_add(self.picture.nodes));
         let response =
             records.iter().rposition(|record| Some(record.lane) == lane && record.code == "client-response");
         response.or(self.failing_record())
@@ -356,7 +358,7 @@ impl Drawing {
         let operations = anomaly::operations(&self.outcome);
         let sent = operations.iter().map(|operation| anomaly::sending_records(&self.picture, operation));
         let named: Vec<usize> = sent.clone().flatten().flatten().map(|record| record as usize).collect();
-        let revealing = self.revealing_record(what).filter(|_| named.is_empty());
+        let revealing = self.revealing_record().filter(|_| named.is_empty());
         let by_nodes = named.iter().copied().filter(|record| records[*record].lane < self.picture.nodes);
         let mut causes: Vec<_> = sent.filter_map(|records| self.source_of_value(records)).collect();
         causes.extend(by_nodes.clone().flat_map(|record| self.deciding_messages(record)));
@@ -366,12 +368,15 @@ impl Drawing {
             lanes.find(|lane| *lane < self.picture.nodes).map(|lane| self.lane_name(lane))
         };
         let last_nodes: Vec<String> = chains.iter().filter_map(last_node).collect();
-        // The further lines have the states of all nodes.
-        let headline = what.lines().next().unwrap_or_default();
-        let is_principal = |name: &String| names_node(headline, name) || last_nodes.contains(name);
+        let none = FailureRecord::default();
+        let failure = self.outcome.failures.first().unwrap_or(&none);
+        let is_principal = |lane: &u8| {
+            let name = self.lane_name(*lane);
+            concerns(failure, *lane, &name) || last_nodes.contains(&name)
+        };
         let lanes = 0..self.picture.nodes + self.picture.clients;
-        let principals: Vec<u8> = lanes.filter(|lane| is_principal(&self.lane_name(*lane))).collect();
-        let deciding = self.deciding_steps(headline, &principals, most / 3);
+        let principals: Vec<u8> = lanes.filter(is_principal).collect();
+        let deciding = self.deciding_steps(failure, &principals, most / 3);
         causes.extend(deciding.iter().map(|step| step.record));
         let principals: Vec<String> = principals.into_iter().map(|lane| self.lane_name(lane)).collect();
         let mut rows = self.rows(&deciding, is_listed);

@@ -420,7 +420,7 @@ impl Shrunk {
         Ok(json!({
             "scenario": self.bundle.scenario,
             "seed": self.seed,
-            "invariant": self.signature.invariant,
+            "invariant": self.signature.invariant.as_str(),
             "kind": self.signature.name,
             "variation_rate": self.bundle.variation_rate,
             "what": self.seen.what,

@@ -87,7 +87,7 @@ pub(crate) fn test(shrunk: &Shrunk) -> Result<String, UserError> {
         test.push_str("// SCENARIOS: the scenarios that this program passes to `seedfast::cli::main`.\n");
         "SCENARIOS"
     };
-    let name = function_name(&shrunk.bundle.scenario, shrunk.seed, &shrunk.signature.invariant);
+    let name = function_name(&shrunk.bundle.scenario, shrunk.seed, shrunk.signature.invariant.as_str());
     let _ = write!(
         test,
         "#[test]\nfn {name}() {{\n    seedfast::replay_bundle(\n        {known},\n        r{fence}\"\n{body}\"{fence},\n    );\n}}\n"

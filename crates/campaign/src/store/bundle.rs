@@ -13,6 +13,7 @@
 //! its run before the stored failure. That of a protocol gets `seedfast-deep-values`.
 
 pub(crate) mod legacy;
+mod sentence;
 
 use crate::base::files;
 use crate::base::identity::BuildIdentity;
@@ -25,7 +26,7 @@ use crate::store::scenario_files;
 use crate::store::written_plan::{self, WrittenPlan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::CollectTree;
-use seedfast_sim::{FailureIdentity, FailureRecord, MachineReads, Outcome, Plan, Scenario};
+use seedfast_sim::{FailureIdentity, FailureName, MachineReads, Outcome, Plan, Scenario};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -36,6 +37,8 @@ pub use crate::store::rate::FailureRate;
 
 /// The format that this build writes. It also reads those of all earlier builds.
 pub const FORMAT: i64 = 9;
+/// The first format in which the name of a user's judge differs from an equal one of the engine.
+const FORMAT_WITH_MARKED_NAMES: i64 = 10;
 
 /// Everything that is saved about a failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,7 +115,7 @@ pub struct SavedVerdict {
     pub trace_hash: String,
     /// Number of events in the trace.
     pub events: u64,
-    /// What the kind of the failure follows from; absent before format 6, and if `what` shows all of it.
+    /// What the kind of the failure follows from; absent before format 6, and in some files up to format 9.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub failure: Option<FailureIdentity>,
@@ -125,24 +128,22 @@ impl SavedVerdict {
     /// Returns the verdict on `outcome`.
     pub fn of(outcome: &Outcome) -> Self {
         let broken = outcome.broken.as_ref();
-        let detailed = outcome.failures.first().filter(|record| {
-            record.identity != FailureRecord::of_sentence(&record.identity.invariant, &record.what).identity
-        });
         SavedVerdict {
             invariant: broken.map(|broken| broken.violation.invariant.clone()),
             what: broken.map(|broken| secrets::mask(&broken.violation.what)),
             at: broken.map(|broken| broken.at),
             trace_hash: hash(outcome.trace_hash),
             events: outcome.events,
-            failure: detailed.map(|record| failure_kind::masked(&record.identity)),
-            has_judge: broken.is_some_and(|broken| has_judge(&outcome.evidence, &broken.violation.invariant)),
+            failure: outcome.failures.first().map(|record| failure_kind::masked(&record.identity)),
+            has_judge: outcome.failed_check().is_some_and(|check| has_judge(&outcome.evidence, &check)),
         }
     }
 }
 
 /// Whether a judge, a test or a suite with this name has reported what it examined.
-pub(crate) fn has_judge(evidence: &Evidence, invariant: &str) -> bool {
-    let subjects = [invariant.to_owned(), format!("test {invariant}"), format!("suite {invariant}")];
+pub(crate) fn has_judge(evidence: &Evidence, invariant: &FailureName) -> bool {
+    let Some(judge) = invariant.judge() else { return false };
+    let subjects = [judge.to_owned(), format!("test {judge}"), format!("suite {judge}")];
     subjects.iter().any(|subject| evidence.subjects().contains_key(subject))
 }
 
@@ -412,8 +413,11 @@ impl Bundle {
     pub(crate) fn kind(&self) -> Option<FailureKind> {
         let SavedVerdict { invariant, what, failure, .. } = self.verdict.as_ref()?;
         Some(match failure {
+            Some(identity) if self.format < FORMAT_WITH_MARKED_NAMES => {
+                FailureKind::of_identity(identity).unmarked()
+            }
             Some(identity) => FailureKind::of_identity(identity),
-            None => FailureKind::of_sentence(invariant.as_ref()?, what.as_deref().unwrap_or_default()),
+            None => sentence::kind(invariant.as_ref()?, what.as_deref().unwrap_or_default()),
         })
     }
 

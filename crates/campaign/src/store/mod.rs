@@ -13,7 +13,7 @@
 //! | `format`, `scenario` | the version; and the scenario's name |
 //! | `seed` | determines all draws that the plan leaves open, such as each message's latency |
 //! | `plan_hash` | a hash of scenario, seed and the text that Seedfast writes for the plan. After an edit, `replay` warns that the recorded verdict does not apply |
-//! | *`[verdict]`* | the `invariant` that broke, `what` was seen, the time `at`, the `trace_hash` and the number of `events` |
+//! | *`[verdict]`* | the `invariant` that broke, `what` was seen, the time `at`, the `trace_hash` and the number of `events`; the kind follows from `[verdict.failure]` |
 //! | *`[rate]`* | how many seeds `failed` in this way, of the `seeds` that the campaign ran; `fixed` needs it |
 //! | `[build]` | `program`, `commit`, `dirty`, `compiler`, `contracts`, and hashes of the `sources`, the `lock` file and a user's `executable` |
 //! | *`[inputs]`* | with executables: the hashes (`xxh128sum`) of their `code`; of a cluster file also its `directory`, the hashes of its `sources`, their `texts`, and the digests of its `images`; of a shrunk case, the seed that it is `shrunk_from` |

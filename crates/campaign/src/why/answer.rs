@@ -79,7 +79,11 @@ impl WhyAnswer<'_> {
             None => ("UNDECIDED", "no moment stands out in these runs".to_owned()),
         };
         let mut text = format!("{}  {scenario}, seed {seed}: {when}\n\n", paint.bold(verdict));
-        text += &violation_text(&broken.violation.invariant, &broken.violation.what, paint);
+        text += &violation_text(
+            &self.drawing.outcome.failed_check().unwrap_or_default(),
+            &broken.violation.what,
+            paint,
+        );
         let _ = writeln!(text, "  {}\n", paint.dim(&format!("detected at {}", time(broken.at))));
         let _ = writeln!(
             text,

@@ -6,7 +6,7 @@ use super::{
     HistoryKind, MalformedHistory,
 };
 use seedfast_sim::evidence::{Doubt, SubjectEvidence};
-use seedfast_sim::{FailureClass, FailureRecord, NamedOperation};
+use seedfast_sim::{FailureClass, FailureName, FailureRecord, FailureRule, NamedOperation};
 
 /// A judge that checks the history against a model.
 #[derive(Clone, Debug)]
@@ -63,31 +63,34 @@ pub fn check_history(
         failures.push(failure);
     }
     if failures.is_empty() {
-        failures.push(FailureRecord::new(&violation.invariant, violation.what));
+        failures.push(FailureRecord::with_message(FailureName::Undecided, violation.what));
     }
     Ok(failures)
 }
 
 /// Returns the name under which an anomaly counts as a bug. One defect shows as several of a family, by chance.
-fn family(name: &'static str, kind: HistoryKind) -> &'static str {
+fn family(name: &'static str, kind: HistoryKind) -> FailureRule {
     match (name, kind) {
-        ("stale" | "lost-update" | "reordered" | "diverged", HistoryKind::Register) => "stale or lost",
-        ("vanished", _) => "lost",
-        _ if name.starts_with("G-") || name.starts_with("G2") || name == "lost-update" => {
-            "anti-dependency cycle"
+        ("stale" | "lost-update" | "reordered" | "diverged", HistoryKind::Register) => {
+            FailureRule::other("stale or lost")
         }
-        _ => name.trim_end_matches("-realtime").trim_end_matches("-process"),
+        ("lost" | "vanished", _) => FailureRule::Lost,
+        ("too-low", _) => FailureRule::TooLow,
+        _ if name.starts_with("G-") || name.starts_with("G2") || name == "lost-update" => {
+            FailureRule::other("anti-dependency cycle")
+        }
+        _ => FailureRule::other(name.trim_end_matches("-realtime").trim_end_matches("-process")),
     }
 }
 
 fn record(history: &ClientHistory, anomaly: &Anomaly, judge: &ModelJudge, what: String) -> FailureRecord {
-    let mut failure = FailureRecord::new(judge.name, what);
+    let mut failure = FailureRecord::with_message(FailureName::user(judge.name), what);
     // `linearizable` also applies to sets and transactions.
     let kind = match judge.model.kind() {
         HistoryKind::Register => HistoryKind::of(history).unwrap_or(HistoryKind::Register),
         kind => kind,
     };
-    failure.identity.rule = family(anomaly.name, kind).to_owned();
+    failure.identity.rule = family(anomaly.name, kind);
     failure.cycle.clone_from(&anomaly.cycle);
     for number in &anomaly.operations {
         let ClientOperation { key, argument, result, invoked, completed, .. } =

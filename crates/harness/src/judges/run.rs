@@ -6,7 +6,9 @@ use super::selector::{LineMatcher, LineSelector, SelectedLine};
 use super::{AskedMarkers, Judges, KeyScope, LineRule, LogLine, LogPredicate, LogRule, RunLog};
 use seedfast_boundary::{Incarnation, Instant, NodeId, PeerSet};
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{BTreeMap, BTreeSet, FailureClass, FailureRecord, KernelNotice, QuotedLine, Violation};
+use seedfast_sim::{
+    BTreeMap, BTreeSet, FailureClass, FailureName, FailureRecord, KernelNotice, QuotedLine, Violation,
+};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -166,7 +168,8 @@ fn lacking(selector: &LineSelector, failure: FailureRecord) -> FailureRecord {
 }
 
 fn of_judge(name: &str, mut failure: FailureRecord) -> FailureRecord {
-    name.clone_into(&mut failure.identity.invariant);
+    failure.identity.invariant = FailureName::user(name);
+    failure.message.clone_from(&failure.what);
     failure
 }
 
@@ -371,7 +374,7 @@ impl LogJudge {
         }
         let missed = |name: &str, what: String| FailureRecord {
             class: FailureClass::Deadline,
-            ..FailureRecord::new(name, what)
+            ..FailureRecord::with_message(FailureName::user(name), what)
         };
         let mut failures = Vec::new();
         for (name, rule, state) in &self.rules {

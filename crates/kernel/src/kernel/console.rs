@@ -6,7 +6,7 @@ use super::operator::composer::STOP_REQUEST;
 use super::{Kernel, ProgramDriver, ReadySign};
 use seedfast_boundary::{ObservationKind, Outbox};
 use seedfast_languages::RuntimeErrors;
-use seedfast_sim::{FailureRecord, NOTICE, VIOLATION};
+use seedfast_sim::{FailureName, FailureRecord, NOTICE, VIOLATION};
 use std::collections::VecDeque;
 use std::fmt;
 use std::io::Write;
@@ -154,7 +154,7 @@ impl Kernel {
         }
         if self.console.printed > limit {
             self.violate(
-                "output limit",
+                FailureName::OutputLimit,
                 &format!("has printed more than {limit} bytes, with each line as at least {SHORTEST_LINE}"),
             );
             // The verdict takes effect when the turn ends.
@@ -180,7 +180,7 @@ impl Kernel {
         });
     }
 
-    pub(super) fn violate(&mut self, invariant: &str, what: &str) {
+    pub(super) fn violate(&mut self, invariant: FailureName, what: &str) {
         self.report(FailureRecord::new(invariant, what));
     }
 

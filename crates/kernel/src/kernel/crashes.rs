@@ -5,7 +5,7 @@
 
 use super::CallStop::{self, Ended};
 use super::{CallResult, Kernel, SystemCall, pseudo};
-use seedfast_sim::{FailureRecord, KillCause, QuotedLine, SIGNAL_NAMES, Violation};
+use seedfast_sim::{FailureName, FailureRecord, FailureRule, KillCause, QuotedLine, SIGNAL_NAMES};
 
 fn signal_name(signal: i32) -> String {
     format!("SIG{}", SIGNAL_NAMES.split(' ').nth(signal as usize - 1).unwrap_or_default())
@@ -18,6 +18,10 @@ fn crash_cause(signal: i32) -> &'static str {
         libc::SIGSEGV => "a segmentation fault or a stack overflow",
         _ => "an illegal instruction",
     }
+}
+
+fn signal_rule(signal: i32) -> FailureRule {
+    if signal == libc::SIGABRT { FailureRule::Abort } else { FailureRule::Other(signal_name(signal)) }
 }
 
 impl Kernel {
@@ -36,7 +40,7 @@ impl Kernel {
             self.notice(format_args!("panicked: {text}"));
             return Ok(0);
         }
-        let mut failure = FailureRecord::new("panic", text);
+        let mut failure = FailureRecord::new(FailureName::Panic, text);
         failure.identity.set_panic(&message, &path, Some(column as u32));
         // A backtrace is slow, so only a message that needs its column gets the function too.
         if failure.identity.frames.len() > 1 {
@@ -66,22 +70,24 @@ impl Kernel {
             (pseudo::SPIN, _) => {
                 // The place of the failure is then a line of the script, and not one of its interpreter.
                 self.script_frames(thread);
-                ("spin", "a thread computes without a system call, so that no other thread can run")
+                (
+                    FailureName::Spin,
+                    "a thread computes without a system call, so that no other thread can run",
+                )
             }
             (pseudo::REAL_CLOCK, _) => {
-                (Violation::NONDETERMINISM, "the real clock was read through the vDSO")
+                (FailureName::Nondeterminism, "the real clock was read through the vDSO")
             }
             (_, libc::SIGABRT) if self.cluster.supervision.tolerance.allows_panics => {
                 return self.kill(KillCause::Abort);
             }
-            (_, signal) => ("crash", crash_cause(signal)),
+            (_, signal) => (FailureName::Crash, crash_cause(signal)),
         };
         let mut failure = FailureRecord::new(invariant, what);
-        if invariant == "crash" {
-            failure.identity.rule = signal_name(call.arguments[0] as i32);
+        if failure.identity.invariant == FailureName::Crash {
+            failure.identity.rule = signal_rule(call.arguments[0] as i32);
         }
-        if failure.identity.rule == signal_name(libc::SIGABRT) && self.setup.lifecycle.policy.declares_panics
-        {
+        if failure.identity.rule == FailureRule::Abort && self.setup.lifecycle.policy.declares_panics {
             self.locate(thread, &mut failure);
             return self.report_panic(failure).err().unwrap_or_else(|| self.kill(KillCause::Abort));
         }
@@ -98,9 +104,11 @@ impl Kernel {
         }
         let message = self.abort_message();
         let after = message.as_ref().map(|message| format!(" after {message:?}")).unwrap_or_default();
-        let mut failure =
-            FailureRecord::new("crash", self.with_process_name(&format!("{}{after}", crash_cause(signal))));
-        failure.identity.rule = signal_name(signal);
+        let mut failure = FailureRecord::new(
+            FailureName::Crash,
+            self.with_process_name(&format!("{}{after}", crash_cause(signal))),
+        );
+        failure.identity.rule = signal_rule(signal);
         failure.identity.error = message.clone().unwrap_or_default();
         failure.lines.extend(message.map(|text| QuotedLine { node: self.setup.node, text }));
         self.locate(thread, &mut failure);
@@ -109,7 +117,7 @@ impl Kernel {
 
     /// Reports a process that its runtime ends. The place of its last call would only be that of `exit`.
     pub(super) fn crashed_in_runtime(&mut self, message: &str) -> CallResult {
-        let mut failure = FailureRecord::new("crash", self.with_process_name(message));
+        let mut failure = FailureRecord::new(FailureName::Crash, self.with_process_name(message));
         failure.identity.error = message.to_owned();
         failure.values.push(message.to_owned());
         self.report_panic(failure)
@@ -125,10 +133,10 @@ impl Kernel {
     pub(super) fn refuse(&mut self, thread: usize, call: &SystemCall, what: &str) {
         let name = super::call_name(call.number);
         let mut failure = FailureRecord::new(
-            "unsupported",
+            FailureName::Unsupported,
             format!("asked for {what} that is not simulated (in `{name}`)"),
         );
-        failure.identity.rule = name.to_string();
+        failure.identity.rule = FailureRule::Other(name.to_string());
         self.stop_at(thread, failure);
     }
 
@@ -145,11 +153,11 @@ impl Kernel {
             return;
         }
         failure.remark = self.place_of(thread).map(|place| format!(", {place}")).unwrap_or_default();
-        if failure.identity.invariant == "crash" && failure.identity.error.is_empty() {
+        if failure.identity.invariant == FailureName::Crash && failure.identity.error.is_empty() {
             self.script_frames(thread);
         }
         // Real time decides where the watchdog stops a thread that spins.
-        if failure.identity.invariant != "spin" {
+        if failure.identity.invariant != FailureName::Spin {
             failure.identity.frames = self.top_functions(thread);
         }
     }

@@ -6,7 +6,7 @@ use super::{CallResult, Kernel, ProgramRole};
 use crate::kernel::base::MILLI;
 use crate::platform::{PANICKED, ProgramMain};
 use seedfast_sim::{
-    AimedCrash, Fault, Formatted, KernelNotice, KillCause, Loss, ProgramFault, received_fault,
+    AimedCrash, FailureName, Fault, Formatted, KernelNotice, KillCause, Loss, ProgramFault, received_fault,
 };
 
 /// The interval in which a program that waits for the heal checks for it.
@@ -159,7 +159,7 @@ impl Kernel {
         } else if let Some(later) = self.held_down_until(now) {
             self.supervisor.start_at = Some(later);
         } else if let Err(what) = self.files.mount_subpaths() {
-            self.violate("unsupported", &what);
+            self.violate(FailureName::Unsupported, &what);
         } else if let Some(launch) = self.setup.launch.clone() {
             (self.supervisor.start_at, self.supervisor.is_running) = (None, true);
             self.supervisor.crashes.current = self.supervisor.crashes.next.take();
@@ -235,7 +235,7 @@ impl Kernel {
             Some(ProgramFault::Signal { number }) => self.signal_program(number.into()),
             Some(ProgramFault::CrashInWrite(crash)) => self.supervisor.crashes.current = Some(crash),
             _ => self.violate(
-                "schedule",
+                FailureName::Schedule,
                 &format!("`{command}` is neither `signal NUMBER` nor `kill after COUNT` nor `power off after COUNT`"),
             ),
         }
@@ -315,11 +315,11 @@ impl Kernel {
         let has_failed = status != 0 || (has_quit && self.restart_after_fault(has_met_disk_error));
         if status == PANICKED && was_function && !may_panic {
             // The program has a panic hook of its own.
-            self.violate("panic", "its main thread panicked");
+            self.violate(FailureName::Panic, "its main thread panicked");
         }
         if has_detached {
             self.violate(
-                "ready",
+                FailureName::Ready,
                 "went into the background; give it the option that keeps it in the foreground",
             );
         } else if was_preparing {
@@ -363,7 +363,7 @@ impl Kernel {
                 if self.progress.recovery.is_healed.get() { " after all faults had ended" } else { "" };
             let what =
                 format!("failed {} times{when}, last with status {status}", self.supervisor.failures.all);
-            self.violate("crash loop", &what);
+            self.violate(FailureName::CrashLoop, &what);
         }
     }
 

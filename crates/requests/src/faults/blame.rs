@@ -84,7 +84,7 @@ impl RunComparison<'_> {
                 // The kind and the sentence follow from the plan, so that a replay has the same.
                 *trial = space.trial_with(self.schedule, deviation.clone());
                 *outcome = self.runner.execute(trial)?;
-                outcome.failures.retain(|failure| failure.identity.rule == rule || !is_of_test(failure));
+                outcome.failures.retain(|failure| failure.identity.rule == *rule || !is_of_test(failure));
                 let requests = traffic::requests(&outcome.activity.conversations);
                 let end = if verdict == judge::UNRECOVERED { Nanos::MAX } else { self.run.test.time.end };
                 for failure in &outcome.failures {

@@ -25,7 +25,7 @@ use seedfast_sim::draw::Branch;
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{
-    Fault, NO_RECOVERY, Nanos, Outcome, PlanKey, RequestFault, RunActivity, SERVER_EXIT, Scenario, SuiteTest,
+    FailureName, FailureRule, Fault, Nanos, Outcome, PlanKey, RequestFault, RunActivity, Scenario, SuiteTest,
     Target, TestEnding, TestExecution, Timed, World,
 };
 use std::sync::Arc;
@@ -96,13 +96,13 @@ pub(crate) fn apply_controls(
             item.add_failure(stopped);
             item.raise(reason, &selected.suite, &sentence, outcome);
         }
-        for rule in [SERVER_EXIT, NO_RECOVERY, ""] {
+        for rule in [FailureRule::ServerExit, FailureRule::NoRecovery, FailureRule::None] {
             let failures = std::mem::take(&mut outcome.failures).into_iter();
             let (own, others): (Vec<_>, Vec<_>) = failures.partition(|failure| {
                 let identity = &failure.identity;
-                identity.invariant == selected.suite
+                identity.invariant == FailureName::user(&selected.suite)
                     && identity.rule == rule
-                    && (rule == SERVER_EXIT || !identity.test.is_empty())
+                    && (rule == FailureRule::ServerExit || !identity.test.is_empty())
             });
             outcome.failures = others;
             // In a suite that runs as a whole, later failures may follow from the first.
@@ -120,8 +120,8 @@ pub(crate) fn apply_controls(
                 let space = explored(world, scenario, &selected).ok()?;
                 let mut runner = ControlRunner { space: &space, world, before_run };
                 match rule {
-                    SERVER_EXIT => runner.judge_exit(trial),
-                    NO_RECOVERY => runner.judge_relapse(&outcome.activity),
+                    FailureRule::ServerExit => runner.judge_exit(trial),
+                    FailureRule::NoRecovery => runner.judge_relapse(&outcome.activity),
                     _ => runner.judge_failure(run, &without_words(failed?)),
                 }
                 .ok()?
@@ -132,8 +132,12 @@ pub(crate) fn apply_controls(
             // A hang is a finding unless the controls excuse it in time.
             match before_deadline(deadline, controls).or((ending == Some(TestEnding::Hung)).then_some(None)) {
                 Some(Some((RequestVerdict::Review(reason), mut item))) => {
-                    let repeat = outcome.activity.repeats.first().filter(|_| rule == NO_RECOVERY);
-                    match repeat.map(|repeat| &repeat.last).or(failed).filter(|_| rule != SERVER_EXIT) {
+                    let repeat = outcome.activity.repeats.first().filter(|_| rule == FailureRule::NoRecovery);
+                    match repeat
+                        .map(|repeat| &repeat.last)
+                        .or(failed)
+                        .filter(|_| rule != FailureRule::ServerExit)
+                    {
                         Some(test) => item.add_failure(test),
                         None => item.details.push(failure.identity.error.clone()),
                     }
@@ -219,7 +223,7 @@ impl<'a> ControlRunner<'a> {
         } else {
             judge::REPORTED
         };
-        Ok(Some((verdict, ItemIdentity::of_drawn(SERVER_EXIT))))
+        Ok(Some((verdict, ItemIdentity::of_drawn(FailureRule::ServerExit.as_str()))))
     }
 
     fn judge_relapse(&mut self, activity: &RunActivity) -> Result<Option<DrawnVerdict>, UserError> {

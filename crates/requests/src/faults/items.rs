@@ -7,8 +7,8 @@ use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{FailureKind, ITEM_MARK, TO_REVIEW, mask, mask_data, template, test_name};
 use seedfast_sim::evidence::Doubt;
 use seedfast_sim::{
-    ErrorOrigin, FAULT_AT_REQUEST, FailureIdentity, NO_RECOVERY, NO_TIMEOUT, Outcome, RequestDeviation,
-    RequestLabel, TestEnding, TestExecution,
+    ErrorOrigin, FailureIdentity, FailureName, FailureRule, Outcome, RequestDeviation, RequestLabel,
+    TestEnding, TestExecution,
 };
 
 /// What distinguishes the items that have one reason.
@@ -49,8 +49,8 @@ impl ItemIdentity {
         outcome: &mut Outcome,
     ) -> String {
         let identity = FailureIdentity {
-            invariant: suite.to_owned(),
-            rule: reason.rule.to_owned(),
+            invariant: FailureName::user(suite),
+            rule: FailureRule::other(reason.rule),
             program: mask(&self.subject),
             ..FailureIdentity::default()
         };
@@ -94,9 +94,9 @@ impl RunComparison<'_> {
         let condition = format!("if {}, ", space.deviation(self.schedule).clause(&names));
         let failures = std::mem::take(&mut outcome.failures);
         let rules = [
-            (FAULT_AT_REQUEST, shows_first_run),
-            (NO_RECOVERY, has_relapse),
-            (NO_TIMEOUT, verdict == judge::WAITED),
+            (FailureRule::FaultAtRequest, shows_first_run),
+            (FailureRule::NoRecovery, has_relapse),
+            (FailureRule::NoTimeout, verdict == judge::WAITED),
         ];
         let shown = rules.into_iter().filter_map(|(rule, is_shown)| {
             failures.iter().find(|failure| is_shown && failure.identity.rule == rule)

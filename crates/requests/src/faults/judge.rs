@@ -57,13 +57,13 @@
 use super::comparison::RunComparison;
 use seedfast_campaign::user_error::UserError;
 use seedfast_sim::TestEnding::{Busy, Crashed, Hung, Passed, Skipped, TimedOut};
-use seedfast_sim::{ErrorOrigin, FAULT_AT_REQUEST, NO_RECOVERY, NO_TIMEOUT, SERVER_EXIT};
+use seedfast_sim::{ErrorOrigin, FailureRule};
 
 /// The verdict on one schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RequestVerdict {
     /// The failures of the run that have this rule are bugs.
-    Finding(&'static str),
+    Finding(&'static FailureRule),
     /// It has the value of `verdict` in JSON.
     Handled(&'static str),
     Review(ReviewReason),
@@ -83,11 +83,11 @@ const fn review(rule: &'static str, json: &'static str, advice: &'static str) ->
     RequestVerdict::Review(ReviewReason { rule, json, advice })
 }
 
-pub(super) const WRONG_RESULT: RequestVerdict = RequestVerdict::Finding(FAULT_AT_REQUEST);
-pub(super) const EXITED: RequestVerdict = RequestVerdict::Finding(SERVER_EXIT);
-pub(super) const UNRECOVERED: RequestVerdict = RequestVerdict::Finding(NO_RECOVERY);
+pub(super) const WRONG_RESULT: RequestVerdict = RequestVerdict::Finding(&FailureRule::FaultAtRequest);
+pub(super) const EXITED: RequestVerdict = RequestVerdict::Finding(&FailureRule::ServerExit);
+pub(super) const UNRECOVERED: RequestVerdict = RequestVerdict::Finding(&FailureRule::NoRecovery);
 /// A judge of the cluster has failed, and no rule of a test applies.
-const VIOLATED: RequestVerdict = RequestVerdict::Finding("");
+const VIOLATED: RequestVerdict = RequestVerdict::Finding(&FailureRule::None);
 const TOLERATED: RequestVerdict = RequestVerdict::Handled("tolerated");
 pub(super) const REPEATED: RequestVerdict = RequestVerdict::Handled("repeated");
 pub(super) const REPORTED: RequestVerdict = RequestVerdict::Handled("reported");
@@ -99,7 +99,7 @@ pub(super) const UNDECIDED: RequestVerdict = review(
     "the test skips itself, times out or polls too often to wait for a lease",
 );
 pub(super) const WAITED: RequestVerdict =
-    review(NO_TIMEOUT, "waited", "set a timeout, unless the caller may wait for ever");
+    review(FailureRule::NoTimeout.as_str(), "waited", "set a timeout, unless the caller may wait for ever");
 const NOT_STARTED: RequestVerdict = review(
     "failed start",
     "uncontrolled",

@@ -8,7 +8,7 @@ use super::symptoms::{RunSymptoms, are_alike};
 use seedfast_campaign::user_error::UserError;
 use seedfast_campaign::{mask, test_name};
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::{NO_RECOVERY, RequestDeviation, RequestLabel, TestEnding};
+use seedfast_sim::{FailureRule, RequestDeviation, RequestLabel, TestEnding};
 use std::collections::BTreeSet;
 
 /// The number of the last requests of a test at which the symptom of an item is sought. There, a failure skips least.
@@ -111,7 +111,8 @@ impl RunComparison<'_> {
         let Some((symptom, test)) = symptom.zip(self.baseline().test.as_ref()) else { return Ok(()) };
         let space = self.runner.space;
         let names = space.scenario.node_names();
-        let identity = |deviation: &RequestDeviation| deviation.identity(&test.suite, NO_RECOVERY, &names);
+        let identity =
+            |deviation: &RequestDeviation| deviation.identity(&test.suite, FailureRule::NoRecovery, &names);
         let own = identity(deviation);
         deviation.label.set_lasting(&symptom.error, &symptom.place);
         let explored = space.former.as_ref().filter(|former| former.label.lasting().is_some()).map(identity);

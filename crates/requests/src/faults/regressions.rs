@@ -6,7 +6,7 @@ use seedfast_campaign::{
     FailureKind, ITEM_MARK, KnownTally, RepeatedFinding, StoredFinding, is_interrupted, known_exit,
     review_items,
 };
-use seedfast_sim::{FAULT_AT_REQUEST, NO_TIMEOUT, PlanKey, RequestDeviation, Scenario, SuiteTest};
+use seedfast_sim::{FailureName, FailureRule, PlanKey, RequestDeviation, Scenario, SuiteTest};
 use std::ops::ControlFlow;
 
 /// Tries the fault of a finding at each request of its test that has the same shape, or at all if none has.
@@ -48,8 +48,8 @@ fn kinds_at_request(scenario: &dyn Scenario, run: &JudgedSchedule) -> Vec<Failur
     let deviation = RequestDeviation::of_plan(&run.trial.plan);
     let kinds = run.outcome.failures.iter().map(|failure| {
         let identity = &failure.identity;
-        let cause = deviation.as_ref().filter(|_| identity.rule == FAULT_AT_REQUEST);
-        let known = cause.and_then(|cause| known_exit(scenario, &identity.invariant, cause));
+        let cause = deviation.as_ref().filter(|_| identity.rule == FailureRule::FaultAtRequest);
+        let known = cause.and_then(|cause| known_exit(scenario, identity.invariant.as_str(), cause));
         known.unwrap_or_else(|| FailureKind::of_identity(identity))
     });
     kinds.collect()
@@ -59,8 +59,8 @@ fn kinds_at_request(scenario: &dyn Scenario, run: &JudgedSchedule) -> Vec<Failur
 ///
 /// That was a finding in 0.1.4, and is an item to review now. A user who has kept it has decided that it is a bug.
 fn kept_timeout(kept: &str, run: &JudgedSchedule, known: &KnownTally) -> Option<FailureKind> {
-    let (suite, _) = kept.split_once(&format!(" ({NO_TIMEOUT})"))?;
+    let (suite, _) = kept.split_once(&format!(" ({})", FailureRule::NoTimeout))?;
     review_items(&run.outcome.evidence)
         .any(|(item, _)| item.name.split(ITEM_MARK).next() == Some(kept) && known.reason(&item).is_none())
-        .then(|| FailureKind::named(suite, kept))
+        .then(|| FailureKind::named(FailureName::user(suite), kept))
 }

@@ -16,8 +16,8 @@ use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{
-    Fault, KnownFailures, NoTrace, Outcome, Plan, PlanKey, RepeatMode, Scenario, SuiteTest, TestEnding,
-    TestExecution, World,
+    FailureName, Fault, KnownFailures, NoTrace, Outcome, Plan, PlanKey, RepeatMode, Scenario, SuiteTest,
+    TestEnding, TestExecution, World,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -195,8 +195,10 @@ pub(super) fn baseline(
             .any(|test| test.ending.is_failure() && test.ending != TestEnding::Busy),
         breaks_cluster: outcome.failures.iter().any(|failure| {
             let identity = &failure.identity;
-            identity.invariant != "stuck"
-                && test.is_some_and(|test| test.suite != identity.program && test.suite != identity.invariant)
+            identity.invariant != FailureName::Stuck
+                && test.is_some_and(|test| {
+                    test.suite != identity.program && FailureName::user(&test.suite) != identity.invariant
+                })
         }),
         failures: Vec::new(),
     };

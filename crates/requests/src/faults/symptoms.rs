@@ -9,8 +9,8 @@ use crate::wire::WireProtocol;
 use crate::wire::shape::DataAccess;
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{
-    Conversation, ErrorOrigin, FAULT_AT_REQUEST, FailureRecord, NO_RECOVERY, NO_TIMEOUT, Nanos, Outcome,
-    RequestFault, RequestPlace, RunActivity, SERVER_EXIT, TestEnding, TestExecution, TestRepeat,
+    Conversation, ErrorOrigin, FailureRecord, FailureRule, Nanos, Outcome, RequestFault, RequestPlace,
+    RunActivity, TestEnding, TestExecution, TestRepeat,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -71,7 +71,13 @@ pub(super) struct ServiceAnswer {
 }
 
 pub(super) fn is_of_test(failure: &FailureRecord) -> bool {
-    [FAULT_AT_REQUEST, NO_RECOVERY, NO_TIMEOUT, SERVER_EXIT].contains(&failure.identity.rule.as_str())
+    matches!(
+        failure.identity.rule,
+        FailureRule::FaultAtRequest
+            | FailureRule::NoRecovery
+            | FailureRule::NoTimeout
+            | FailureRule::ServerExit
+    )
 }
 
 /// Whether two tests have failed with the same class of error at the same place.
@@ -170,9 +176,9 @@ impl RunSymptoms {
             injected: activity.injected,
             lacks_tests: activity.tests.len() < baseline.reported_tests.len(),
             breaks_cluster: !outcome.failures.iter().all(is_of_test),
-            has_exit: has_rule(SERVER_EXIT)
+            has_exit: has_rule(FailureRule::ServerExit)
                 && activity.exits.iter().any(|node| !baseline.exits.contains(node)),
-            has_waited: has_rule(NO_TIMEOUT),
+            has_waited: has_rule(FailureRule::NoTimeout),
             answer: service_answer(activity, &requests, test.node, own),
             is_retried: is_retried(&baseline.requests, own, &requests),
             has_answered_copy: own.shape.access != DataAccess::Routine

@@ -387,7 +387,7 @@ const LARGE_TYPES: [(&str, &str); 6] = [
         "independent settings, which users set by name",
     ),
     (
-        "Explanation LogReport ProgramAction ShownMessage TortureReport",
+        "Explanation FailureRecord LogReport ProgramAction ShownMessage TortureReport",
         "results that are printed, one field for each item",
     ),
     (

@@ -11,3 +11,4 @@ pub(crate) mod notices;
 pub(crate) mod parse;
 pub(crate) mod places;
 pub(crate) mod stored;
+pub(crate) mod verdicts;

@@ -155,7 +155,7 @@ fn former_scenario(bundle: &Bundle) -> Option<&'static dyn Scenario> {
 pub(super) fn exact_kind(bundle: &Bundle, recorded: FailureKind, watchdog: Duration) -> FailureKind {
     let has_identity = bundle.verdict.as_ref().is_some_and(|verdict| verdict.failure.is_some());
     if has_identity || bundle.build == *BuildIdentity::current() {
-        return FailureKind::named(&recorded.invariant, &recorded.name);
+        return recorded.exact();
     }
     let replayed = || {
         let pool = RunPool::start(former_scenario(bundle)?, 1, watchdog).ok()?;

@@ -352,7 +352,7 @@ impl FixCheck<'_> {
             found.map(|path| Bundle::read(&path).map(|bundle| (violation(&bundle), path))).transpose()?;
         if self.options.json {
             let fields = json!({
-                "invariant": kind.invariant,
+                "invariant": kind.invariant.as_str(),
                 "kind": kind.name,
                 "verdict": verdict.to_lowercase(),
                 "reason": reason,

@@ -17,7 +17,7 @@ use crate::run::known::{KnownTally, short_id};
 use crate::run::trial::Trial;
 use crate::store::bundle::Bundle;
 use crate::store::other_failures::{SavedFailure, save_failure, write_bundle};
-use seedfast_sim::{NO_RECOVERY, RequestDeviation};
+use seedfast_sim::{FailureRule, RequestDeviation};
 use serde_json::json;
 use std::path::Path;
 
@@ -47,7 +47,7 @@ impl FixCheck<'_> {
                 .as_ref()
                 .map(|finding| &finding.other_kinds[..])
                 .unwrap_or_default(),
-            needs_repeats: identity.is_some_and(|identity| identity.rule == NO_RECOVERY),
+            needs_repeats: identity.is_some_and(|identity| identity.rule == FailureRule::NoRecovery),
             limit: self.limit(),
         };
         let RequestEvidence { verdict, tests, schedules, results: evidence } =
@@ -58,8 +58,11 @@ impl FixCheck<'_> {
         let mut warnings = ScenarioWarning::all_of(scenario.name(), &evidence.examined, Strictness::Strict);
         // Only the affected tests have run, so other judges than the one that failed may have had nothing to examine.
         warnings.retain(|ScenarioWarning { warning, .. }| {
-            warning.subject == kind.invariant
-                || warning.subject.starts_with(&format!("{}, in ", kind.invariant))
+            Some(warning.subject) == kind.invariant.judge()
+                || kind
+                    .invariant
+                    .judge()
+                    .is_some_and(|judge| warning.subject.starts_with(&format!("{judge}, in ")))
                 || WarningClass::of(warning.subject, warning.kind) == WarningClass::Observed
         });
         let (verdict, reason) = match verdict {
@@ -90,7 +93,7 @@ impl FixCheck<'_> {
         };
         if options.json {
             let fields = json!({
-                "invariant": kind.invariant, "kind": kind.name,
+                "invariant": kind.invariant.as_str(), "kind": kind.name,
                 "verdict": verdict.to_lowercase(), "reason": reason,
                 "requests": { "tests": tests, "schedules": schedules, "verdicts": evidence.tally.verdicts },
                 "failure": found.map(|found| json!({ "what": violation(&found), "bundle": path })),

@@ -5,7 +5,7 @@ use crate::base::progress::Meter;
 use crate::base::text::{Console, count};
 use crate::base::user_error::UserError;
 use crate::run::executor::EXHAUSTED;
-use crate::run::failure_kind::{FailureKind, is_panic_kind};
+use crate::run::failure_kind::FailureKind;
 use crate::run::pool::RunPool;
 use crate::run::trial::Trial;
 use crate::store::other_failures::OtherFailures;
@@ -152,9 +152,11 @@ impl FixTrials<'_, '_> {
     /// Whether a run has failed only in other tests of the same suite. A runner goes on after those.
     fn has_only_other_tests(&self, outcome: &Outcome) -> bool {
         let Some(own) = &self.test else { return false };
-        outcome.failures.iter().map(|failure| &failure.identity).all(|other| {
-            other.invariant == self.kind.invariant && !other.test.is_empty() && other.test != *own
-        })
+        outcome
+            .failures
+            .iter()
+            .map(|failure| &failure.identity)
+            .all(|other| self.kind.is_of(&other.invariant) && !other.test.is_empty() && other.test != *own)
     }
 
     fn count(&mut self, case: Trial, mut outcome: Outcome, counts: &mut StageCounts) {
@@ -175,7 +177,7 @@ impl FixTrials<'_, '_> {
             let excused = outcome.evidence.excused();
             let has_same = excused.iter().any(|failure| self.kind.may_include(failure));
             // A correct server may exit in most runs. Those go on and are judged in full, unlike a run that stalls.
-            let is_excused = has_same || excused.iter().any(|failure| !is_panic_kind(&failure.invariant));
+            let is_excused = has_same || excused.iter().any(|failure| !failure.invariant.is_panic());
             counts.held += u64::from(!is_excused);
             counts.excused += u64::from(is_excused);
             counts.excused_same += u64::from(has_same);

@@ -28,7 +28,7 @@ use crate::store::target::{ReplayTarget, find, recorded, warn};
 use determinism::{check_in_time, explain_difference};
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::EventKind;
-use seedfast_sim::{Broken, Scenario, Violation};
+use seedfast_sim::{Broken, FailureName, Scenario, Violation};
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -277,10 +277,10 @@ fn run_and_report(
     if let Some(mismatch) = &mismatch {
         console.print(&format!("\n{}", report::mismatch(mismatch, paint, again)))?;
     }
-    let exit_code = match &replayed.outcome.broken {
+    let exit_code = match replayed.outcome.failed_check() {
         _ if mismatch.is_some() || (options.check && is_another_build_s) => 3,
-        Some(broken) if broken.violation.invariant == Violation::NONDETERMINISM => 3,
-        broken => u8::from(broken.is_some()),
+        Some(FailureName::Nondeterminism) => 3,
+        check => u8::from(check.is_some()),
     };
     Ok(ReplayResult { exit_code, replayed: Some(replayed), mismatch })
 }
@@ -341,11 +341,11 @@ pub(crate) fn summary(
         _ => String::new(),
     };
     match &outcome.broken {
-        Some(Broken { violation: Violation { invariant, what }, at, event }) => {
+        Some(Broken { violation: Violation { what, .. }, at, event }) => {
             let when = format!("at {}, event {event}", explain::seconds(*at));
             text += &failure::head(
                 &format!("{}, seed {seed}{cut}", scenario.name()),
-                invariant,
+                &outcome.failed_check().unwrap_or_default(),
                 what,
                 &when,
                 paint,

@@ -157,7 +157,7 @@ fn properties(conclusion: &Conclusion) -> String {
         let seeds = count(signature.seeds, conclusion.noun());
         let result = format!("<a class=\"broken\" href=\"#failure-{number}\">broken in {seeds}</a>");
         rows.push(vec![
-            subject(conclusion, &signature.shown().invariant, scenario),
+            subject(conclusion, signature.shown().invariant.as_str(), scenario),
             result,
             text(&clipped(&signature.shown().what, FINDING_WIDTH)),
         ]);
@@ -178,7 +178,7 @@ fn properties(conclusion: &Conclusion) -> String {
             findings
                 .signatures
                 .values()
-                .any(|one| one.quickest.scenario == *scenario && one.quickest.invariant == name)
+                .any(|one| one.quickest.scenario == *scenario && one.quickest.invariant.judge() == Some(name))
         };
         let before = rows.len();
         for (name, examined) in evidence::counted(&tally.evidence)

@@ -73,7 +73,7 @@ pub(super) fn export(
     let verdict = if outcome.broken.is_some() { paint.bad("BROKEN") } else { paint.good("HELD") };
     let mut heading = format!("{verdict}  {name}, {}\n\n", case.origin());
     if let Some(violation) = outcome.broken.as_ref().map(|broken| &broken.violation) {
-        heading += &violation_text(&violation.invariant, &violation.what, paint);
+        heading += &violation_text(&outcome.failed_check().unwrap_or_default(), &violation.what, paint);
         if summary.rejected == 0 {
             heading += "  errors       none, because this violation names no request: `replay` explains it\n";
         }

@@ -4,8 +4,8 @@ use super::stacks::StackId;
 use crate::kernel::settings::GrowthLimits;
 use crate::kernel::{CALLS_PER_TURN, Kernel, SystemCall, pseudo};
 use libc::{SYS_brk, SYS_clone, SYS_clone3, SYS_mmap, SYS_mprotect, SYS_mremap};
-use seedfast_sim::BTreeMap;
 use seedfast_sim::sorting::SharedSort;
+use seedfast_sim::{BTreeMap, FailureName};
 
 /// Number of allocations whose stacks are sampled while the heap grows to its limit.
 const HEAP_SAMPLES: usize = 256;
@@ -34,19 +34,19 @@ impl Kernel {
     fn judge_process(&mut self) -> bool {
         let GrowthLimits { descriptors, threads, memory, .. } = self.cluster.supervision.growth;
         if let Some(limit) = descriptors.filter(|limit| self.caller.open_descriptors().count() > *limit) {
-            self.exceed("descriptor limit", limit, "open descriptors", Self::descriptor_origins);
+            self.exceed(FailureName::DescriptorLimit, limit, "open descriptors", Self::descriptor_origins);
         } else if let Some(limit) =
             threads.filter(|limit| self.caller.process.threads.records().count() > *limit)
         {
-            self.exceed("thread limit", limit, "threads", Self::thread_origins);
+            self.exceed(FailureName::ThreadLimit, limit, "threads", Self::thread_origins);
         } else if let Some(limit) = memory.filter(|_| self.supervisor.is_running) {
             match self.allocated_bytes() {
                 Some(bytes) if bytes <= limit => return false,
-                Some(_) => self.exceed("memory limit", limit, "allocated bytes", |kernel| {
+                Some(_) => self.exceed(FailureName::MemoryLimit, limit, "allocated bytes", |kernel| {
                     kernel.heap_growth().clone().into_iter().collect()
                 }),
                 None => self.violate(
-                    "unsupported",
+                    FailureName::Unsupported,
                     "`max_memory` cannot measure another global allocator; leave that out under `cfg(test)`",
                 ),
             }
@@ -87,7 +87,7 @@ impl Kernel {
     }
 
     #[cold]
-    fn exceed(&mut self, invariant: &str, limit: usize, unit: &str, origins: OriginSearch) {
+    fn exceed(&mut self, invariant: FailureName, limit: usize, unit: &str, origins: OriginSearch) {
         let child = match (self.caller.process.id(), self.caller.process.threads.records().next()) {
             (id, _) if id == self.program.processes.first_id() => String::new(),
             (_, None) => String::new(),

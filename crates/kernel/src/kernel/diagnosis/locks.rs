@@ -11,7 +11,7 @@ use crate::kernel::threads::ThreadState;
 use crate::kernel::{Kernel, SystemCall, pseudo};
 use crate::platform::{KnownFunction, symbols};
 use libc::{FUTEX_CMD_MASK, FUTEX_WAIT, FUTEX_WAIT_BITSET, FUTEX_WAKE, SYS_futex};
-use seedfast_sim::{BTreeMap, BTreeSet, FailureRecord};
+use seedfast_sim::{BTreeMap, BTreeSet, FailureName, FailureRecord};
 
 /// The words of a mutex of the standard library or of glibc.
 const LOCKED: u32 = 1;
@@ -244,7 +244,7 @@ impl Kernel {
             [name] => format!("thread {name} waits for a lock that it holds"),
             _ => format!("threads {} wait for each other", names.join(", ")),
         };
-        let mut failure = FailureRecord::new("deadlock", what);
+        let mut failure = FailureRecord::new(FailureName::Deadlock, what);
         let functions = BTreeSet::from_iter(
             cycle.iter().filter_map(|edge| self.top_functions(edge.waiter).into_iter().next()),
         );

@@ -4,6 +4,7 @@ use super::images::frames_of;
 use super::place;
 use crate::kernel::Kernel;
 use crate::kernel::network::ConversationLog;
+use seedfast_sim::FailureName;
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -24,7 +25,7 @@ impl Kernel {
             None => self.script_frames(thread).unwrap_or_else(|| frames_of(&self.code_places(thread))),
         };
         log.borrow_mut().sender = frames;
-        self.violate("request", "has sent the request that was sought");
+        self.violate(FailureName::SoughtRequest, "has sent the request that was sought");
         self.end_program(false);
     }
 }

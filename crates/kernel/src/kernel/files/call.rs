@@ -11,7 +11,7 @@ use crate::kernel::{CallResult, CallStop, Caller, ClusterProgress, ClusterSettin
 use seedfast_boundary::Range as DiskRange;
 use seedfast_boundary::random::Random;
 use seedfast_sim::explanation::ActionVerb;
-use seedfast_sim::{Formatted, Loss};
+use seedfast_sim::{FailureName, Formatted, Loss};
 
 /// Declares a table like [`calls`](crate::kernel::calls::calls), whose handlers get a [`FileCall`].
 macro_rules! file_calls {
@@ -132,7 +132,7 @@ impl Kernel {
     #[inline]
     pub(in crate::kernel) fn drive_disk(&mut self) {
         if let Some(what) = self.files.excess() {
-            self.violate("file data limit", &what);
+            self.violate(FailureName::FileDataLimit, &what);
         }
         self.files.limit_former_pages(self.cluster.files.crash_rules);
         if self.cluster.files.file_system != FileSystem::Posix && self.files.poll_flusher(self.caller.now()) {

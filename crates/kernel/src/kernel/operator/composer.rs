@@ -6,15 +6,13 @@ use crate::kernel::Kernel;
 use crate::kernel::base::MILLI;
 use crate::kernel::progress::TestRequest;
 use seedfast_languages::PrintedError;
-use seedfast_sim::FailureRecord;
+use seedfast_sim::{FailureName, FailureRecord, FailureRule};
 
 pub const TEMPLATES: &str = "/opt/antithesis/test/v1";
 /// The beginning of the line with which a program asks for some seconds without faults.
 pub const STOP_REQUEST: &str = "stop faults for ";
 /// The failure of a boot that has waited for `setup_complete` in vain.
 pub const NO_SETUP: &str = "no program has reported `setup_complete`";
-/// The rule in the record of that failure.
-pub const SETUP_RULE: &str = "setup_complete";
 /// The time that programs have for that after all servers are ready.
 const SETUP_TIME: u64 = 30_000 * MILLI;
 
@@ -46,8 +44,8 @@ impl Kernel {
             if self.cluster.supervision.readiness.is_calm_boot
                 && *tests.setup_deadline.get_or_insert(now + SETUP_TIME) <= now
             {
-                let mut failure = FailureRecord::new("ready", NO_SETUP);
-                failure.identity.rule = SETUP_RULE.to_owned();
+                let mut failure = FailureRecord::new(FailureName::Ready, NO_SETUP);
+                failure.identity.rule = FailureRule::Setup;
                 self.report(failure);
             }
             return;
@@ -93,7 +91,7 @@ impl Kernel {
                 self.notice(format_args!("test command {command} was cut short"));
             }
             Err(end) => {
-                let mut failure = FailureRecord::new(command, format!("{command} {end}"));
+                let mut failure = FailureRecord::new(FailureName::user(command), format!("{command} {end}"));
                 let lines = Vec::from_iter(output.lines());
                 PrintedError::last(&lines, lines.len(), false).add_to(&mut failure);
                 self.report(failure);

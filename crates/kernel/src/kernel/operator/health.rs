@@ -3,6 +3,7 @@
 use super::commands::CommandPurpose;
 use crate::kernel::{Kernel, ReadySign};
 use seedfast_boundary::NodeId;
+use seedfast_sim::FailureName;
 use std::time::Duration;
 
 /// The attempts since the start of the program.
@@ -67,7 +68,7 @@ impl Kernel {
         // Under faults, a correct server may need any number of attempts.
         if probe.failures >= check.retries.max(1) && readiness.is_calm_boot && !may_recover {
             let what = format!("is unhealthy: attempt {} of its health check {failure}", probe.failures);
-            self.violate("ready", &what);
+            self.violate(FailureName::Ready, &what);
         }
         self.operator.health_failure = Some(failure);
     }

@@ -4,6 +4,7 @@ use crate::kernel::base::MILLI;
 use crate::kernel::{Kernel, ProgramRole};
 use crate::lifecycle::RestartPolicy;
 use seedfast_boundary::NodeId;
+use seedfast_sim::FailureName;
 
 /// Under a restart policy, the delay begins here and doubles, as in Docker.
 const FIRST_DELAY: u64 = 100 * MILLI;
@@ -114,7 +115,7 @@ impl Kernel {
         if has_failed && !restarts {
             self.notice(format_args!("stays down, by its restart policy"));
             if is_calm_boot {
-                self.violate("ready", &format!("{end}, and is not restarted"));
+                self.violate(FailureName::Ready, &format!("{end}, and is not restarted"));
             }
         }
     }

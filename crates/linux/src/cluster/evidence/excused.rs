@@ -4,8 +4,8 @@ use super::output::OutputTail;
 use super::program::WatchedProgram;
 use crate::kernel::ProgramRole;
 use seedfast_languages::{PrintedError, RuntimeErrors};
-use seedfast_sim::FailureIdentity;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureIdentity, FailureName};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Default)]
@@ -33,18 +33,23 @@ impl ExcusedErrors {
     }
 
     pub(super) fn report(self, program: WatchedProgram, evidence: &mut Evidence) {
-        let identity = |invariant: &str, error: String| FailureIdentity {
-            invariant: invariant.to_owned(),
+        let identity = |invariant: &FailureName, error: String| FailureIdentity {
+            invariant: invariant.clone(),
             program: program.name.to_owned(),
             error,
             ..FailureIdentity::default()
         };
-        let invariant = if program.role == ProgramRole::Client { "assertion" } else { "crash" };
-        self.errors.into_iter().for_each(|error| evidence.excuse(identity(invariant, error)));
+        let invariant =
+            if program.role == ProgramRole::Client { FailureName::Assertion } else { FailureName::Crash };
+        self.errors.into_iter().for_each(|error| evidence.excuse(identity(&invariant, error)));
         self.declared.into_iter().for_each(|failure| evidence.excuse(failure));
         // Without the checks, any failure of these invariants may have occurred.
         if program.allows_panics {
-            let unchecked: &[&str] = if program.is_executable { &["crash", "assertion"] } else { &["panic"] };
+            let unchecked: &[FailureName] = if program.is_executable {
+                &[FailureName::Crash, FailureName::Assertion]
+            } else {
+                &[FailureName::Panic]
+            };
             unchecked.iter().for_each(|invariant| evidence.excuse(identity(invariant, String::new())));
         }
     }

@@ -53,7 +53,7 @@ use seedfast_campaign::duration::human;
 use seedfast_harness::judges::Judges;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_sim::evidence::{Doubt, Evidence};
-use seedfast_sim::{FailureRecord, KernelNotice, Nanos, Plan, PlanKey, Seen};
+use seedfast_sim::{FailureName, FailureRecord, KernelNotice, Nanos, Plan, PlanKey, Seen};
 use std::cell::RefCell;
 use std::process::Termination;
 use std::rc::Rc;
@@ -340,7 +340,7 @@ fn withdraw_interrupted_panic(node: &mut ProgramWatch, at: Nanos, kernel: &RefCe
     if kernel.borrow().runtime_errors().has_later_mistake {
         return;
     }
-    let mut failure = FailureRecord::new("crash", "");
+    let mut failure = FailureRecord::new(FailureName::Crash, "");
     failure.identity.program = node.program.name.to_owned();
     failure.identity.error.clone_from(&message);
     leave_nodes();

@@ -10,7 +10,7 @@ use seedfast_campaign::{add_note, panic_kind, without_folders};
 use seedfast_languages::suites::results::RunnerResults;
 use seedfast_languages::{PrintedError, RuntimeErrors};
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
-use seedfast_sim::{FailureRecord, KernelNotice, KillCause, Nanos, QuotedLine};
+use seedfast_sim::{FailureName, FailureRecord, FailureRule, KernelNotice, KillCause, Nanos, QuotedLine};
 use std::ops::Range;
 
 /// The ends of a program that `timeout` or a broken connection has stopped.
@@ -238,7 +238,7 @@ impl ProgramWatch {
 
     fn end(&mut self, end: KernelNotice<'_>, is_calm: bool, errors: &RuntimeErrors) -> Vec<FailureRecord> {
         let WatchedProgram { name, role, runs_once, is_executable, allows_panics, .. } = self.program;
-        let failed = |invariant: &str, what: &str, error: PrintedError| {
+        let failed = |invariant: FailureName, what: &str, error: PrintedError| {
             let mut failure = FailureRecord::new(invariant, what);
             error.add_to(&mut failure);
             // Each caller of a failing check would otherwise be a bug of its own.
@@ -256,8 +256,9 @@ impl ProgramWatch {
             return Vec::new();
         }
         if runs_once && self.runner.ran_nothing() {
-            let mut failure = failed(name, &format!("ran no test, and {end}"), PrintedError::default());
-            failure.identity.rule = "no tests".to_owned();
+            let mut failure =
+                failed(FailureName::user(name), &format!("ran no test, and {end}"), PrintedError::default());
+            failure.identity.rule = FailureRule::NoTests;
             return vec![failure];
         }
         if end == SUCCESS || self.program.is_suite {
@@ -266,12 +267,13 @@ impl ProgramWatch {
         self.failures.status = if let KernelNotice::Exited(status) = end { Some(status) } else { None };
         if runs_once {
             let what = end.to_string();
-            let mut tests = self.output.failed_tests(&FailureRecord::new(name, &what));
+            let mut tests = self.output.failed_tests(&FailureRecord::new(FailureName::user(name), &what));
             if tests.is_empty() {
-                let failure = tests.push_mut(failed(name, &what, self.output.last_error(false)));
+                let failure =
+                    tests.push_mut(failed(FailureName::user(name), &what, self.output.last_error(false)));
                 // A script may distinguish its checks only by their statuses.
                 if failure.identity.error.is_empty() && end != KernelNotice::Exited(1) {
-                    failure.identity.rule = what;
+                    failure.identity.rule = FailureRule::Other(what);
                 }
                 self.add_failed_line(failure);
             }
@@ -290,7 +292,7 @@ impl ProgramWatch {
         {
             if !has_cause {
                 let mut failure = failed(
-                    "assertion",
+                    FailureName::Assertion,
                     &format!("{end} after {line:?}"),
                     self.output.error_of(line).unwrap_or_default(),
                 );
@@ -334,11 +336,11 @@ impl ProgramWatch {
     /// Adds what the program has printed to a failure that its kernel has reported.
     pub(super) fn add_output(&self, at: Nanos, failure: &mut FailureRecord) {
         let identity = &mut failure.identity;
-        if identity.invariant == "crash loop" {
+        if identity.invariant == FailureName::CrashLoop {
             self.output.last_error(self.program.role.is_in_boot()).add_to(failure);
             self.add_failed_line(failure);
-        } else if identity.invariant == "crash" {
-            let is_bare_abort = identity.rule == "SIGABRT" && identity.error.is_empty();
+        } else if identity.invariant == FailureName::Crash {
+            let is_bare_abort = identity.rule == FailureRule::Abort && identity.error.is_empty();
             let error = if is_bare_abort {
                 self.output.abort_reason(at)
             } else {
@@ -360,7 +362,10 @@ impl ProgramWatch {
     pub(super) fn unfinished(&self, mut hang: FailureRecord) -> Vec<FailureRecord> {
         if self.program.runs_once {
             self.output.quote(&mut hang);
-            let suite = FailureRecord::new(self.program.name, "reported a failed test, and did not end");
+            let suite = FailureRecord::new(
+                FailureName::user(self.program.name),
+                "reported a failed test, and did not end",
+            );
             return [vec![hang], self.output.failed_tests(&suite)].concat();
         }
         if let Some(end) = self.failures.first.as_ref().filter(|_| self.program.is_executable) {

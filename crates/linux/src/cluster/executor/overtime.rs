@@ -16,7 +16,7 @@ use seedfast_harness::sampler::SECOND;
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::trace::{NoTrace, TraceSink};
-use seedfast_sim::{Fault, Nanos, Network, Plan, PlanKey};
+use seedfast_sim::{FailureName, Fault, Nanos, Network, Plan, PlanKey};
 
 /// The time by which the run without faults may exceed the usual end.
 const LONGEST_OVERTIME: Nanos = 600 * SECOND;
@@ -78,8 +78,10 @@ impl Cluster {
             Some(response) if request.overtime == Some(0) && !request.wants_trace => response,
             _ => self.run_holding_loops(&request, &mut trace)?,
         };
-        if let Some(failure) =
-            response.failures.iter_mut().find(|failure| failure.identity.invariant == "clients finish")
+        if let Some(failure) = response
+            .failures
+            .iter_mut()
+            .find(|failure| failure.identity.invariant == FailureName::ClientsFinish)
             && response.has_late_clients
             && let Some(remark) = self.remark_on(length)
         {

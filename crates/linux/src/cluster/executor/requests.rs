@@ -9,9 +9,8 @@ use crate::job::messages::{JobQuery, JobRequest};
 use crate::kernel::{Kernel, ProgramRole};
 use seedfast_sim::explanation::SourceFrame;
 use seedfast_sim::{
-    Conversation, FAULT_AT_REQUEST, FailureIdentity, FailureRecord, NO_RECOVERY, NO_TIMEOUT, Plan, PlanKey,
-    RequestDeviation, RequestFault, RunActivity, SERVER_EXIT, Scenario, TestEnding, TestExecution,
-    signal_name,
+    Conversation, FailureIdentity, FailureName, FailureRecord, FailureRule, Plan, PlanKey, RequestDeviation,
+    RequestFault, RunActivity, Scenario, TestEnding, TestExecution, signal_name,
 };
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -119,7 +118,7 @@ impl Cluster {
         let test_of = |failure: &FailureRecord| {
             let FailureIdentity { invariant, test, .. } = &failure.identity;
             let all = activity.repeats.iter().map(|repeat| &repeat.last).chain(&activity.tests);
-            all.rev().find(|one| one.test.suite == *invariant && one.test.name == *test)
+            all.rev().find(|one| FailureName::user(&one.test.suite) == *invariant && one.test.name == *test)
         };
         for failure in failures.iter_mut() {
             let Some(test) = test_of(failure) else {
@@ -127,21 +126,21 @@ impl Cluster {
                 continue;
             };
             failure.headline = None;
-            if failure.identity.rule == NO_RECOVERY
+            if failure.identity.rule == FailureRule::NoRecovery
                 && let Some(repeat) = activity.repeats.first()
             {
                 failure.what = format!(
                     "if {clause}, the damage stays: in a later run without faults, {}",
                     consequence(&repeat.last)
                 );
-                failure.identity = deviation.identity(&test.test.suite, NO_RECOVERY, &names);
+                failure.identity = deviation.identity(&test.test.suite, FailureRule::NoRecovery, &names);
                 continue;
             }
             let is_repeated = deviation.fault != RequestFault::LostRequest
                 && is_sent_again(&deviation, activity, test.time.end) == Some(true);
             let again = if is_repeated { "it is sent again, and " } else { "" };
             failure.what = format!("if {clause}, {again}{}", consequence(test));
-            failure.identity = deviation.identity(&test.test.suite, FAULT_AT_REQUEST, &names);
+            failure.identity = deviation.identity(&test.test.suite, FailureRule::FaultAtRequest, &names);
             // A crash that has a line, such as a panic of Go, is the failure of one test.
             if deviation.label.groups_exits && test.ending == TestEnding::Crashed && test.line.is_empty() {
                 failure.identity.program = match test.runner.signal {
@@ -161,17 +160,17 @@ impl Cluster {
         let exited = activity.exits.iter().rfind(|node| Some(**node) != killed);
         if let Some((&node, test)) = exited.zip(activity.tests.first()) {
             let what = format!("if {clause}, {} exits", names[usize::from(node)]);
-            let failure = failures.push_mut(FailureRecord::new(&test.test.suite, what));
+            let failure = failures.push_mut(FailureRecord::new(FailureName::user(&test.test.suite), what));
             failure.node = Some(node);
-            failure.identity = deviation.identity(&test.test.suite, SERVER_EXIT, &names);
+            failure.identity = deviation.identity(&test.test.suite, FailureRule::ServerExit, &names);
         }
         if let Some(test) = waiting_test(&deviation, activity) {
             let caller = &names[usize::from(deviation.place.caller)];
             let what =
                 format!("if {clause}, {caller} waits all that time: it has no timeout, or a longer one");
-            let failure = failures.push_mut(FailureRecord::new(&test.test.suite, what));
+            let failure = failures.push_mut(FailureRecord::new(FailureName::user(&test.test.suite), what));
             failure.node = Some(deviation.place.caller);
-            failure.identity.rule = NO_TIMEOUT.to_owned();
+            failure.identity.rule = FailureRule::NoTimeout;
             failure.identity.program = deviation.route(&names);
         }
     }

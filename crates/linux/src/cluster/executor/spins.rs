@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 use crate::job::messages::{JobRequest, JobResponse};
 use crate::kernel::settings::switches::CountingLoop;
 use seedfast_sim::trace::{Memory, TraceSink};
-use seedfast_sim::{BTreeMap, Plan};
+use seedfast_sim::{BTreeMap, FailureName, Plan};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -49,7 +49,8 @@ impl Cluster {
             }
         }
         let response = self.run_with_spin_limit(request, self.times.spin_limit, sink)?;
-        let has_spun = response.failures.iter().any(|failure| failure.identity.invariant == "spin");
+        let has_spun =
+            response.failures.iter().any(|failure| failure.identity.invariant == FailureName::Spin);
         if is_plain && has_spun && !seedfast_campaign::executor::is_overdue() {
             spins().insert(request.seed, (request.plan.clone(), ending(&response)));
         }

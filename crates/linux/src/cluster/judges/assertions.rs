@@ -9,8 +9,8 @@
 
 use crate::cluster::Cluster;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterProgress, antithesis};
-use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::{FailureName, FailureRecord};
 use std::collections::BTreeSet;
 
 const SUBJECT: &str = "Antithesis";
@@ -49,7 +49,7 @@ impl AssertionJudge {
             if let Some(what) = assertion.failure {
                 return Some(FailureRecord {
                     values: Vec::from_iter(assertion.details),
-                    ..FailureRecord::new(&assertion.message, what)
+                    ..FailureRecord::new(FailureName::user(&assertion.message), what)
                 });
             }
             if assertion.has_to_be_reached {

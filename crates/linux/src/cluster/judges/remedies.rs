@@ -4,6 +4,7 @@ use crate::kernel::diagnosis::{EndlessWait, NotedSymptom, StartEnd, StartRecord,
 use crate::kernel::{ClusterSettings, Kernel, PowerDamage, ProgramRole, call_name};
 use libc::{SYS_getsockopt, SYS_ioctl, SYS_prctl, SYS_setsockopt};
 use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_sim::FailureName;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::sorting::SharedSort;
 use std::path::Path;
@@ -179,7 +180,7 @@ impl Remedy {
 /// A run that has failed, after its diagnostic replay.
 pub(crate) struct FailedRun<'a> {
     pub(crate) kernels: Vec<&'a Kernel>,
-    pub(crate) invariant: &'a str,
+    pub(crate) invariant: &'a FailureName,
     pub(crate) failed_node: Option<u8>,
     pub(crate) unanswered: &'a [EndlessWait],
 }
@@ -244,7 +245,7 @@ impl FailedRun<'_> {
             found.push(Remedy::Detached);
         } else if kernel.has_server_quit() && (is_service || involved.contains(NodeId(node))) {
             found.push(Remedy::Quit);
-        } else if self.invariant == "ready" && is_relevant && kernel.is_unhealthy() {
+        } else if *self.invariant == FailureName::Ready && is_relevant && kernel.is_unhealthy() {
             found.push(Remedy::Unhealthy);
         }
         let lost = kernel
@@ -258,10 +259,11 @@ impl FailedRun<'_> {
         let kernel = self.kernel(node);
         let Some(starts) = kernel.start_history() else { return Vec::new() };
         let (start, is_blamed) = (starts.telling(), self.failed_node == Some(node));
-        let is_broken = start.has_failed() || (is_blamed && matches!(self.invariant, "ready" | "crash"));
-        let is_looping = is_blamed && self.invariant == "crash loop";
+        let is_broken = start.has_failed()
+            || (is_blamed && matches!(self.invariant, FailureName::Ready | FailureName::Crash));
+        let is_looping = is_blamed && *self.invariant == FailureName::CrashLoop;
         let mut found = Vec::new();
-        if is_blamed && self.invariant == "unsupported" {
+        if is_blamed && *self.invariant == FailureName::Unsupported {
             found.push(Remedy::UnsupportedCall);
         }
         if is_broken {
@@ -279,7 +281,7 @@ impl FailedRun<'_> {
         if is_broken {
             found.extend(refused_calls(&symptoms));
         }
-        if is_blamed && self.invariant == "clients finish" {
+        if is_blamed && *self.invariant == FailureName::ClientsFinish {
             let request = self.unanswered.iter().find(|request| request.client == node);
             found.extend(request.map(|request| Remedy::NoTimeout { server: request.server }));
         }

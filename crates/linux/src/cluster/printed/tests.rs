@@ -184,6 +184,6 @@ fn a_record_has_the_anomaly_its_operations_and_the_time_of_its_proof() {
         history.line(Instant::from_nanos(at), NodeId(0), &line);
     }
     let failures = history.failures();
-    let found = failures.iter().map(|one| (&*one.identity.rule, one.operations.len(), one.illegal_at));
+    let found = failures.iter().map(|one| (one.identity.rule.as_str(), one.operations.len(), one.illegal_at));
     assert_eq!(Vec::from_iter(found), [("unexpected", 1, None), ("lost", 2, Some(4))]);
 }

@@ -9,10 +9,10 @@ use seedfast_harness::checkers::{
 use seedfast_harness::judges::quoted;
 use seedfast_harness::{check_history, expect_results};
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
-use seedfast_sim::{BTreeMap, FailureRecord, QuotedLine};
+use seedfast_sim::{BTreeMap, FailureName, FailureRecord, QuotedLine};
 
 /// The invariant that a malformed history violates, and the subject of a history without a named judge.
-const HISTORY: &str = "history";
+const HISTORY: &str = FailureName::History.as_str();
 
 impl PrintedHistory {
     pub(super) fn apply(
@@ -38,7 +38,8 @@ impl PrintedHistory {
         self.report_unread(&assembled, evidence)?;
         let Err(failures) = self.check_by_kind(&assembled, evidence) else { return Ok(()) };
         let is_plain = |line: &HistoryLine| line.marking == Marking::Plain;
-        let is_understood = assembled.unread.is_empty() && failures[0].identity.invariant != HISTORY;
+        let is_understood =
+            assembled.unread.is_empty() && failures[0].identity.invariant != FailureName::History;
         if is_understood || assembled.sources.iter().all(|line| is_plain(line)) {
             return Err(failures);
         }
@@ -96,7 +97,7 @@ impl PrintedHistory {
             return Err(vec![FailureRecord {
                 node: Some(line.node),
                 lines: vec![quote(line)],
-                ..FailureRecord::new(HISTORY, what)
+                ..FailureRecord::new(FailureName::History, what)
             }]);
         }
         if let Some((line, why)) = assembled.unread.first() {
@@ -121,7 +122,7 @@ impl PrintedHistory {
             self.name_line(assembled, last, &judge.settings, failure);
         };
         let mut failures = check_history(history, judge, check_with, evidence, &name_line)
-            .map_err(|malformed| vec![FailureRecord::new(HISTORY, malformed.what)])?;
+            .map_err(|malformed| vec![FailureRecord::new(FailureName::History, malformed.what)])?;
         if failures.is_empty() {
             return Ok(());
         }

@@ -11,7 +11,7 @@ use seedfast_sim::explanation::{
 };
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::trace::{Actor, EventKind, TraceReader, TurnCause};
-use seedfast_sim::{FailureClass, FailureRecord, RunOutput};
+use seedfast_sim::{FailureClass, FailureName, FailureRecord, RunOutput};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -80,12 +80,16 @@ pub(crate) fn nodes_up(trace: &[u8], nodes: usize) -> Vec<bool> {
 
 /// Whether a run failed at a limit that requests reach when they pile up behind a hang.
 pub(crate) fn is_pile_up(output: &RunOutput) -> bool {
-    let invariant = output.outcome.broken.as_ref().map(|broken| broken.violation.invariant.as_str());
-    matches!(invariant, Some("thread limit" | "descriptor limit"))
+    matches!(output.outcome.failed_check(), Some(FailureName::ThreadLimit | FailureName::DescriptorLimit))
 }
 
 /// Returns the nodes whose lack of progress is the violation that names `failed`. There are none for a wrong result.
-fn stuck_nodes(progress: &ClusterProgress, output: &RunOutput, invariant: &str, failed: u8) -> PeerSet {
+fn stuck_nodes(
+    progress: &ClusterProgress,
+    output: &RunOutput,
+    invariant: &FailureName,
+    failed: u8,
+) -> PeerSet {
     let unfinished = PeerSet::from_iter(progress.unfinished.borrow().iter().map(|(node, _)| NodeId(*node)));
     let tests = progress.operations.tests.borrow();
     let is_in_test = [TestKind::First, TestKind::Eventually]
@@ -94,7 +98,7 @@ fn stuck_nodes(progress: &ClusterProgress, output: &RunOutput, invariant: &str, 
     let is_unready = progress.readiness.pending.get().contains(NodeId(failed));
     if is_pile_up(output)
         || output.outcome.failures.first().is_some_and(is_hung_test)
-        || invariant == "deadlock"
+        || *invariant == FailureName::Deadlock
         || (output.is_judged_at_end && (is_in_test || is_unready))
     {
         PeerSet::one(NodeId(failed))
@@ -157,21 +161,25 @@ pub(crate) fn assemble(
     if let Some(failure) = output.outcome.failures.first() {
         explanation.failed_node = failure.node;
         let failed = failure.node.map(usize::from);
-        let invariant = failure.identity.invariant.as_str();
+        let invariant = &failure.identity.invariant;
         explanation.is_hang = output.is_judged_at_end || is_pile_up(output) || is_hung_test(failure);
         if let Some(failed) = explanation.failed_node.filter(|_| explanation.is_hang) {
             let stuck = stuck_nodes(kernels[0].progress(), output, invariant, failed);
             let up = kernels.iter_mut().zip(&turns).filter(|(_, turns)| turns.is_up);
             let mut up: Vec<_> = up.map(|(kernel, turns)| (&mut **kernel, &turns.times[..])).collect();
             // A run in which everything waits ends with its last event, and would have stayed so.
-            let end = if invariant == "clients finish" { scheduled_end } else { output.outcome.sim_nanos };
+            let end = if *invariant == FailureName::ClientsFinish {
+                scheduled_end
+            } else {
+                output.outcome.sim_nanos
+            };
             hang = analyse_hang(&mut up, stuck, end);
             explanation.causes = std::mem::take(&mut hang.causes);
         }
         if let Some(starts) = failed.and_then(|node| kernels[node].start_history()) {
             let output = &starts.telling().output;
             explanation.first_error = output.first_error().cloned();
-            if matches!(invariant, "crash loop" | "ready") {
+            if matches!(invariant, FailureName::CrashLoop | FailureName::Ready) {
                 explanation.last_lines = output.last_lines.clone().into();
             }
         }

@@ -4,7 +4,6 @@ use crate::cluster::Cluster;
 use crate::cluster::judges::remedies::FailedRun;
 use crate::cluster::run::boot::BOOT_SEED;
 use crate::cluster::run::scene::ProgramScene;
-use crate::cluster::workloads::NO_REPLY;
 use crate::job::messages::{BootFailure, JobMessage};
 use crate::platform::executable::sys_process::go_home;
 use crate::platform::leave_nodes;
@@ -14,12 +13,11 @@ use seedfast_requests::session_of;
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::{Actor, EventKind, Memory, TraceReader, TraceSink};
 use seedfast_sim::{
-    FailureClass, FailureRecord, NOTICE, Plan, RunRequest, ServerContacts, World, begin_boot, continue_boot,
+    FailureClass, FailureName, FailureRecord, NOTICE, Plan, RunRequest, ServerContacts, World, begin_boot,
+    continue_boot,
 };
 use std::borrow::Cow;
 
-/// The violations that show that a program does not start. Those of judges and limits are findings instead.
-const START_FAILURES: [&str; 6] = ["crash loop", "ready", "crash", "unsupported", "adapter", NO_REPLY];
 /// A boot with fewer system calls is repeated in an instant. Only a diagnostic replay finds the cycle behind a hang.
 const SHORT_BOOT_CALLS: u64 = 5_000;
 /// The number of lines that are shown of a server that does not start.
@@ -122,8 +120,15 @@ impl Cluster {
     /// Explains the failure of a measured boot, unless that takes a further run.
     fn failure_message(&self, failure: FailureRecord, scene: &ProgramScene) -> Option<JobMessage> {
         let node = usize::from(failure.node?);
-        let invariant = failure.identity.invariant.as_str();
-        if !START_FAILURES.contains(&invariant) && !self.suites.contains_key(invariant) {
+        let invariant = &failure.identity.invariant;
+        // These show that a program does not start. The failures of judges and limits are findings instead.
+        let is_of_start = match invariant {
+            FailureName::CrashLoop | FailureName::Crash | FailureName::Unsupported => true,
+            FailureName::Ready | FailureName::Adapter | FailureName::NoReply => true,
+            FailureName::User(name) => self.suites.contains_key(name.as_str()),
+            _ => false,
+        };
+        if !is_of_start {
             return None;
         }
         let kernels: Vec<_> = scene.kernels.iter().map(|kernel| kernel.borrow()).collect();
@@ -176,8 +181,8 @@ impl Cluster {
         if program.is_some_and(|(program, _)| self.workloads.contains_key(program.name)) {
             // Every attempt prints the same, and the sentence has what the notices report.
             let attempt = lines.rsplit(|line| line.starts_with(NOTICE)).find(|lines| !lines.is_empty());
-            let blame = match failure.identity.invariant.as_str() {
-                NO_REPLY => "a server does not reply",
+            let blame = match failure.identity.invariant {
+                FailureName::NoReply => "a server does not reply",
                 _ => "an adapter does not work",
             };
             return format!(

@@ -1,13 +1,14 @@
 //! The limits that the programs of a cluster must keep.
 
 use crate::Cluster;
+use seedfast_sim::FailureName;
 
 /// Returns what follows the sentence of a violation that a setting can allow. It is no part of the trace.
-pub(crate) fn advice(invariant: &str) -> &'static str {
+pub(crate) fn advice(invariant: &FailureName) -> &'static str {
     match invariant {
-        "spin" => "; `spin_limit` raises the limit",
-        "memory limit" => "; `max_memory` raises the limit",
-        "output limit" => "; `max_output` raises the limit",
+        FailureName::Spin => "; `spin_limit` raises the limit",
+        FailureName::MemoryLimit => "; `max_memory` raises the limit",
+        FailureName::OutputLimit => "; `max_output` raises the limit",
         _ => "",
     }
 }

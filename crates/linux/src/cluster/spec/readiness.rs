@@ -7,7 +7,7 @@ use crate::cluster::run::scene::RunVariant;
 use crate::cluster::{Cluster, ProgramSpec};
 use crate::job::messages::{BootFailure, BootReport, MeasuredBoot};
 use crate::job::{self, StartedJob};
-use crate::kernel::operator::composer::{NO_SETUP, SETUP_RULE};
+use crate::kernel::operator::composer::NO_SETUP;
 use crate::kernel::progress::RunReadiness;
 use crate::kernel::settings::ReadinessRules;
 use crate::kernel::{NodeSetup, ProgramRole, ReadySign};
@@ -15,7 +15,7 @@ use crate::{HealthCheck, StartCondition};
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
 use seedfast_sim::trace::NoTrace;
-use seedfast_sim::{PlanExecutor, PlanKey, RunRequest, Scenario};
+use seedfast_sim::{FailureRule, PlanExecutor, PlanKey, RunRequest, Scenario};
 use std::sync::PoisonError;
 use std::time::Duration;
 
@@ -201,7 +201,7 @@ impl Cluster {
             self.note_start_costs(&outcome.activity.start_costs);
             return Ok(Duration::from_nanos(outcome.sim_nanos));
         };
-        if failure.identity.rule == SETUP_RULE {
+        if failure.identity.rule == FailureRule::Setup {
             return Err(NO_SETUP.to_owned());
         }
         // The trace of a boot can be long, so it is recorded only now.

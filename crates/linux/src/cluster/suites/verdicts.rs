@@ -7,7 +7,7 @@ use crate::kernel::ClusterProgress;
 use seedfast_languages::PrintedError;
 use seedfast_sim::evidence::{Doubt, Evidence};
 use seedfast_sim::{
-    ErrorOrigin, FailureClass, FailureRecord, NO_RECOVERY, SERVER_EXIT, TestEnding, TestExecution,
+    ErrorOrigin, FailureClass, FailureName, FailureRecord, FailureRule, TestEnding, TestExecution,
 };
 
 /// The number of a test's last lines that a failure quotes.
@@ -64,11 +64,11 @@ impl EndedTest {
 
     fn failure(&self) -> FailureRecord {
         let TestExecution { test, ending, error, .. } = &self.execution;
-        let mut failure = FailureRecord::new(&test.suite, self.sentence());
+        let mut failure = FailureRecord::new(FailureName::user(&test.suite), self.sentence());
         failure.identity.test.clone_from(&test.name);
         if *ending == TestEnding::Hung {
             failure.class = FailureClass::Hang;
-            failure.identity.rule = "hang".to_owned();
+            failure.identity.rule = FailureRule::Hang;
         } else {
             PrintedError::new(error, self.statement.as_deref()).add_to(&mut failure);
         }
@@ -102,8 +102,8 @@ impl SuiteDriver {
             Some(sentence) => format!("{sentence}, or let it write JUnit XML and set `junit`"),
             None => format!("found no test{end}; {advice}"),
         };
-        let mut failure = FailureRecord::new(self.name, what);
-        failure.identity.rule = "no tests".to_owned();
+        let mut failure = FailureRecord::new(FailureName::user(self.name), what);
+        failure.identity.rule = FailureRule::NoTests;
         failure
     }
 
@@ -132,7 +132,7 @@ impl SuiteDriver {
         if let Some(repeat) = state.attempts.repeat.take() {
             if repeat.last.ending.is_failure() && (is_injected || (has_faults && has_recovered)) {
                 let mut failure = EndedTest { execution: repeat.last.clone(), statement: None }.failure();
-                failure.identity.rule = NO_RECOVERY.to_owned();
+                failure.identity.rule = FailureRule::NoRecovery;
                 for text in [&mut failure.what].into_iter().chain(&mut failure.headline) {
                     text.insert_str(0, "the damage stays: in a later run without faults, ");
                 }
@@ -142,9 +142,11 @@ impl SuiteDriver {
         }
         if let Some(&node) = activity.exits.last().filter(|_| has_faults && !is_injected) {
             let host = &hosts[usize::from(node)];
-            let failure =
-                failures.push_mut(FailureRecord::new(self.name, format!("{host} exited during the test")));
-            failure.identity.rule = SERVER_EXIT.to_owned();
+            let failure = failures.push_mut(FailureRecord::new(
+                FailureName::user(self.name),
+                format!("{host} exited during the test"),
+            ));
+            failure.identity.rule = FailureRule::ServerExit;
             failure.identity.error.clone_from(host);
         }
         activity.tests.extend(tests.into_iter().map(|test| test.execution));

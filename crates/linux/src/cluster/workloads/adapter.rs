@@ -2,7 +2,6 @@
 //!
 //! The history consists of lines that are logged on the adapter's node, so that it is in the trace like any other.
 
-use super::driver::ADAPTER;
 use super::output::{AdapterResult, returns_data};
 use super::run::WorkloadRun;
 use crate::cluster::plan::nanos;
@@ -11,7 +10,7 @@ use crate::record::MARKER;
 use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::sampler::{MICRO, MILLI, SECOND};
 use seedfast_harness::workloads::{NextOperation, WorkloadRequest};
-use seedfast_sim::{FailureRecord, Nanos};
+use seedfast_sim::{FailureName, FailureRecord, Nanos};
 use std::cell::RefCell;
 use std::time::Duration;
 
@@ -99,7 +98,7 @@ impl AdapterStep<'_, '_> {
                 let what = format!(
                     "printed {printed} without an operation: print one result for each line that it reads"
                 );
-                return Err(Box::new(FailureRecord::new(ADAPTER, what)));
+                return Err(Box::new(FailureRecord::new(FailureName::Adapter, what)));
             };
             let request = &sent.request;
             let knows_form = self.run.tally.well_formed.contains(request.f);

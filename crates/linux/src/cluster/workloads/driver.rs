@@ -5,18 +5,10 @@ use super::ending::never_succeeded;
 use super::output;
 use super::run::WorkloadRun;
 use crate::kernel::{DrivenProgram, ProgramDriver};
-use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureName, FailureRecord};
 use std::cell::RefCell;
 use std::rc::Rc;
-
-/// The invariant that an adapter breaks by a mistake of its own.
-pub(super) const ADAPTER: &str = "adapter";
-/// The invariants that a store breaks.
-pub(crate) const NO_REPLY: &str = "no reply";
-pub(super) const WRONG_ANSWER: &str = "wrong answer";
-const FINAL_WRITE: &str = "final write";
-pub(super) const FINAL_READ: &str = "final read";
 
 /// The driver of one instance of an adapter.
 pub(crate) struct AdapterDriver {
@@ -55,7 +47,7 @@ impl AdapterDriver {
 
     pub(crate) fn judge_durability(&self) -> Option<(u8, FailureRecord)> {
         let loss = self.run.borrow().source.ending.lost_writes(self.state.borrow().client)?.to_string();
-        Some((self.node as u8, FailureRecord::new("durability", loss)))
+        Some((self.node as u8, FailureRecord::new(FailureName::Durability, loss)))
     }
 
     /// Judges a run whose time is up: it fails if the setup, the final write or the final read has been attempted in vain.
@@ -70,16 +62,16 @@ impl AdapterDriver {
         };
         let (invariant, what) = match state.phase {
             AdapterPhase::Setup => (
-                if state.has_silent_peer { NO_REPLY } else { ADAPTER },
+                if state.has_silent_peer { FailureName::NoReply } else { FailureName::Adapter },
                 format!("the operation `setup` never succeeded: {what}"),
             ),
             AdapterPhase::FinalWrite if self.run.borrow().source.ending.has_final_write() => {
-                (FINAL_WRITE, format!("{what}; the final write of another adapter succeeded"))
+                (FailureName::FinalWrite, format!("{what}; the final write of another adapter succeeded"))
             }
             AdapterPhase::FinalWrite => {
-                (FINAL_WRITE, format!("{what}; no adapter completed its final write"))
+                (FailureName::FinalWrite, format!("{what}; no adapter completed its final write"))
             }
-            AdapterPhase::FinalRead => (FINAL_READ, what),
+            AdapterPhase::FinalRead => (FailureName::FinalRead, what),
             _ => return None,
         };
         Some((self.node as u8, FailureRecord::new(invariant, what)))

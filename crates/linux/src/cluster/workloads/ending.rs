@@ -1,14 +1,13 @@
 //! Leads an adapter through the final write and the final read, in step with the other adapters.
 
 use super::adapter::{AdapterPhase, AdapterStep, BACKOFF, POLL};
-use super::driver::FINAL_READ;
 use super::output::AdapterResult;
 use crate::cluster::plan::nanos;
 use seedfast_harness::EndingProgress;
 use seedfast_harness::checkers::Datum;
 use seedfast_harness::sampler::MILLI;
 use seedfast_harness::workloads::{NextOperation, WorkloadKind, WorkloadRequest};
-use seedfast_sim::{FailureRecord, Nanos};
+use seedfast_sim::{FailureName, FailureRecord, Nanos};
 
 /// The time by which the pause of each adapter exceeds that of the one before, so that conflicts do not repeat.
 const STAGGER: Nanos = 7 * MILLI;
@@ -93,8 +92,10 @@ impl AdapterStep<'_, '_> {
             let what = format!(
                 "{{{request}}} still returned {value} after {reads} operations, and so never reaches the end"
             );
-            self.program
-                .report(FailureRecord { values: vec![value], ..FailureRecord::new(FINAL_READ, what) });
+            self.program.report(FailureRecord {
+                values: vec![value],
+                ..FailureRecord::new(FailureName::FinalRead, what)
+            });
         }
     }
 

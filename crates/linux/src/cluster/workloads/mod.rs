@@ -36,7 +36,7 @@ mod ending;
 mod output;
 mod run;
 
-pub(crate) use driver::{AdapterDriver, NO_REPLY};
+pub(crate) use driver::AdapterDriver;
 
 use crate::cluster::plan::{instances_key, nanos};
 use crate::cluster::{Cluster, ProgramSpec};

@@ -1,9 +1,8 @@
 //! The results that an adapter prints.
 
-use super::driver::{ADAPTER, WRONG_ANSWER};
 use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::workloads::{WorkloadKind, WorkloadRequest};
-use seedfast_sim::FailureRecord;
+use seedfast_sim::{FailureName, FailureRecord};
 
 /// How an operation has ended.
 pub(super) struct AdapterResult {
@@ -24,7 +23,10 @@ pub(super) fn parse(line: &str) -> Option<Datum> {
 
 fn mistake(printed: &Datum, request: &WorkloadRequest, rule: &str) -> Box<FailureRecord> {
     let what = format!("printed {} for {{{request}}}, but {rule}", printed.brief());
-    Box::new(FailureRecord { values: vec![printed.brief()], ..FailureRecord::new(ADAPTER, what) })
+    Box::new(FailureRecord {
+        values: vec![printed.brief()],
+        ..FailureRecord::new(FailureName::Adapter, what)
+    })
 }
 
 /// Whether a result has anything that was read from the store.
@@ -76,7 +78,7 @@ fn wrong_value(
         );
         return Box::new(FailureRecord {
             values: vec![request.to_string(), value.brief()],
-            ..FailureRecord::new(WRONG_ANSWER, what)
+            ..FailureRecord::new(FailureName::WrongAnswer, what)
         });
     }
     // These are usual mistakes of a conversion.

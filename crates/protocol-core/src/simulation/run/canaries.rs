@@ -1,15 +1,13 @@
 //! Runs a seed with a canary, and decides whether a judge has caught it.
 
-use super::digests::DIGESTS;
 use super::protocol_scene;
 use super::scene::ProtocolScene;
-use super::workload::DURABILITY;
 use crate::log::DamageFilter;
 use crate::simulation::statements::ProtocolPlanner;
 use seedfast_boundary::NodeId;
 use seedfast_sim::{
-    Canary, CanaryCatch, CanaryRun, FailureIdentity, Formatted, NoTrace, Outcome, Plan, RunRequest, Scenario,
-    Scene, World, run_plan,
+    Canary, CanaryCatch, CanaryRun, FailureIdentity, FailureName, Formatted, NoTrace, Outcome, Plan,
+    RunRequest, Scenario, Scene, World, run_plan,
 };
 use seedfast_worker::watchdog::within_watchdog;
 use std::cell::Cell;
@@ -139,11 +137,21 @@ pub(in crate::simulation) fn run_with(
     if run(&mut protocol_scene(planner, &plan, seed)?, &plan, seed).broken.is_some() {
         return Ok(CanaryRun::NotApplied);
     }
-    Ok(CanaryRun::Caught(CanaryCatch { seed, judge, rule: (!rule.is_empty()).then_some(rule) }))
+    Ok(CanaryRun::Caught(CanaryCatch {
+        seed,
+        judge: judge.to_string(),
+        rule: (!rule.is_none()).then(|| rule.to_string()),
+    }))
 }
 
 /// Whether a failure of this name shows the strength of the setup. A stall, a missed deadline or a panic does not.
-fn can_catch(planner: &ProtocolPlanner<'_>, judge: &str) -> bool {
+fn can_catch(planner: &ProtocolPlanner<'_>, failure: &FailureName) -> bool {
     let of_lines = planner.simulation.processes.judges.names_without_deadline();
-    planner.simulation.judge_names().chain(of_lines).chain([DURABILITY, DIGESTS]).any(|name| name == judge)
+    match failure {
+        FailureName::User(judge) => {
+            planner.simulation.judge_names().chain(of_lines).any(|name| name == judge)
+        }
+        FailureName::Durability | FailureName::Digests => true,
+        _ => false,
+    }
 }

@@ -25,7 +25,7 @@ use seedfast_boundary::{Instant, NodeId, PeerSet, SessionId};
 use seedfast_harness::ValueOrder;
 use seedfast_harness::sampler::{Draw, Draws, MILLI};
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{ClientInput, ClientOutbox, FailureRecord, Nanos, SizedItem};
+use seedfast_sim::{ClientInput, ClientOutbox, FailureName, FailureRecord, Nanos, SizedItem};
 use seedfast_typed::{
     Disposition, MALFORMED_REQUEST, MAX_REQUEST, TypedService, decode, encode, encoded_len,
 };
@@ -147,7 +147,7 @@ pub(super) fn undecodable_response(node: NodeId, bytes: &[u8]) -> FailureRecord 
             "responded with a value that does not decode as `Response`: use `cx.respond`, which checks the type"
         }
     };
-    FailureRecord::new("response", format!("{node} {what}"))
+    FailureRecord::new(FailureName::Response, format!("{node} {what}")).naming([node])
 }
 
 fn wake(at: Nanos, out: &mut dyn ClientOutbox) {
@@ -340,10 +340,9 @@ impl<S: TypedService> ProtocolClients<S> {
             watch.written(issued.server);
         }
         self.meter.end(current.began, now, is_completed);
-        let pause = self
-            .source
-            .end(id, now, end, &mut self.log)
-            .map_err(|why| FailureRecord::new("response", format!("{} {why}", issued.describe())))?;
+        let pause = self.source.end(id, now, end, &mut self.log).map_err(|why| {
+            FailureRecord::with_message(FailureName::Response, format!("{} {why}", issued.describe()))
+        })?;
         let client = &mut self.clients[id];
         client.server = if is_completed { issued.server } else { current.attempts.target() };
         let paced = client

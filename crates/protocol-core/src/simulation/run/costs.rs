@@ -6,12 +6,10 @@ use crate::simulation::statements::{SimulationSpec, nanos};
 use seedfast_harness::time_stretch;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{
-    FailureRecord, MeasuredCosts, Nanos, NodeTraffic, Plan, PlanKey, StormThreshold, add_costs,
+    FailureName, FailureRecord, FailureRule, MeasuredCosts, Nanos, NodeTraffic, Plan, PlanKey,
+    StormThreshold, add_costs,
 };
 use std::time::Duration;
-
-const LATENCY: &str = "latency";
-const PAUSE: &str = "pause";
 
 /// Limits on the costs of each seed. A campaign reports the costs of its worst seeds, from which you can choose them.
 ///
@@ -116,7 +114,7 @@ impl RequestMeter {
 
 /// Returns how an exceeded budget depends on time.
 pub(super) fn time_dependence(failure: &FailureRecord) -> Option<TimeDependence> {
-    matches!(failure.identity.rule.as_str(), LATENCY | PAUSE).then_some(TimeDependence::Late)
+    matches!(failure.identity.rule, FailureRule::Latency | FailureRule::Pause).then_some(TimeDependence::Late)
 }
 
 /// The rules for the costs of a run, and its result.
@@ -175,9 +173,9 @@ impl CostJudge {
         });
 
         let mut failures = Vec::new();
-        let mut fail = |quantity: &str, what: String| {
-            let mut failure = FailureRecord::new("budget", what);
-            failure.identity.rule = quantity.to_owned();
+        let mut fail = |quantity: FailureRule, what: String| {
+            let mut failure = FailureRecord::new(FailureName::Budget, what);
+            failure.identity.rule = quantity;
             failures.push(failure);
         };
         let CostBudget { messages, bytes, syncs, latency, pause } = self.budget;
@@ -186,7 +184,7 @@ impl CostJudge {
         for ((name, total), max) in costs.traffic.named().into_iter().zip([messages, bytes, syncs]) {
             if let Some(max) = max.filter(|max| total > max.saturating_mul(requests)) {
                 fail(
-                    name,
+                    FailureRule::other(name),
                     format!(
                         "the run took {total} {name}, and its budget is {max} for each of {requests} requests"
                     ),
@@ -194,8 +192,8 @@ impl CostJudge {
             }
         }
         for (name, subject, time, max) in [
-            (LATENCY, "a request took", costs.longest_latency, latency),
-            (PAUSE, "no request completed for", costs.longest_pause, pause),
+            (FailureRule::Latency, "a request took", costs.longest_latency, latency),
+            (FailureRule::Pause, "no request completed for", costs.longest_pause, pause),
         ] {
             if let Some(max) = max.filter(|max| time > *max) {
                 let [time, max] = [time, max].map(Duration::from_nanos);

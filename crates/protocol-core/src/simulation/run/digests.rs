@@ -4,10 +4,10 @@ use super::cluster_state::ClusterState;
 use super::nodes::{NodePhase, RunningNodes};
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::reporting::add_note;
-use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::{FailureName, FailureRecord};
 
-pub(super) const DIGESTS: &str = "state digests agree";
+const DIGESTS: &str = FailureName::Digests.as_str();
 
 #[derive(Default)]
 pub(super) struct DigestJudge {
@@ -63,7 +63,7 @@ impl DigestJudge {
                 digests.array_windows().find(|[one, other]| one.1 != other.1)
             {
                 let what = format!("{one} has the digest {own:x}, and {other} has {theirs:x}");
-                return Some(FailureRecord::new(DIGESTS, what));
+                return Some(FailureRecord::new(FailureName::Digests, what).naming([*one, *other]));
             }
             let with_digest: PeerSet = digests.iter().map(|(node, _)| *node).collect();
             let old_with_digest = with_digest.and(state.old);

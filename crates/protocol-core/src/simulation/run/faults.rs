@@ -9,8 +9,8 @@ use super::scene::ProtocolScene;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
-    FailureRecord, Fault, FaultCategory, FaultDescription, FaultExecutor, OperatorVerb, OperatorWork, Scene,
-    SceneStrike, ScheduleSteering, Violation,
+    FailureName, FailureRecord, Fault, FaultCategory, FaultDescription, FaultExecutor, OperatorVerb,
+    OperatorWork, Scene, SceneStrike, ScheduleSteering, Violation,
 };
 
 impl ProtocolScene {
@@ -87,9 +87,9 @@ impl ProtocolScene {
         let byzantine =
             self.running.slots.get(usize::from(strike.node)).and_then(|slot| slot.byzantine.get());
         match FaultDescription::of_effect(&strike.effect).executor {
-            FaultExecutor::Scene(SceneStrike::FailTest(Violation { invariant, what })) => {
+            FaultExecutor::Scene(SceneStrike::FailTest(Violation { what, .. })) => {
                 // The world ends the run, and this adds the states to its report.
-                _ = self.fail(Some(FailureRecord::new(&invariant, what)));
+                _ = self.fail(Some(FailureRecord::with_message(FailureName::DirectedTest, what)));
             }
             FaultExecutor::Scene(step @ (SceneStrike::Upgrade | SceneStrike::Rollback)) => {
                 self.running.builds.get().inspect(|builds| builds.install(NodeId(strike.node), &step));

@@ -6,8 +6,8 @@ use super::steps::SpecificationSet;
 use super::upgrade::{ForeignEvent, RunBuilds};
 use seedfast_boundary::{Instant, NodeId, Now, PeerSet};
 use seedfast_harness::reporting::add_note;
-use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
+use seedfast_sim::{FailureName, FailureRecord};
 use seedfast_typed::{TypedProcess, decode};
 use serde::de::DeserializeOwned;
 use smallvec::SmallVec;
@@ -282,7 +282,7 @@ impl RunningJudge {
         }
         let verdict = method(&mut *self.judge);
         self.checks += u64::from(was_read.take());
-        verdict.err().map(|what| FailureRecord::new(self.name, what))
+        verdict.err().map(|what| FailureRecord::with_message(FailureName::user(self.name), what))
     }
 
     #[inline]

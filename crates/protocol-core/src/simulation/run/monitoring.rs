@@ -8,8 +8,8 @@ use crate::definition::InspectableProcess;
 use crate::stack::readiness::HostedCondition;
 use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_harness::reporting::add_note;
-use seedfast_sim::FailureRecord;
 use seedfast_sim::evidence::Evidence;
+use seedfast_sim::{FailureName, FailureRecord};
 use seedfast_typed::{MetricSet, remove_invalid_metrics};
 
 /// Number of bursts between two calls. They are more frequent after a start, where most states are unusual.
@@ -34,7 +34,8 @@ impl SimulatedScrapes {
         let _ = process.check_readiness(now);
         let mut metrics = MetricSet::default();
         process.report_metrics(&mut metrics);
-        remove_invalid_metrics(&mut metrics).map(|mistake| FailureRecord::new("invalid metric", mistake))
+        remove_invalid_metrics(&mut metrics)
+            .map(|mistake| FailureRecord::new(FailureName::InvalidMetric, mistake))
     }
 }
 

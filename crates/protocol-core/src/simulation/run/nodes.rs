@@ -20,7 +20,7 @@ use crate::stack::book::ClusterBook;
 use crate::stack::readiness::ReportedProgress;
 use seedfast_boundary::{Buffer, Geometry, Instant, NodeId, ObservationKind, Output, PeerSet};
 use seedfast_runtime::identity::IdentityRecord;
-use seedfast_sim::{BTreeSet, Damage, FailureRecord, Seen};
+use seedfast_sim::{BTreeSet, Damage, FailureName, FailureRecord, Seen};
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -209,7 +209,7 @@ impl RunningNodes {
 
     pub(super) fn report_members(&self, node: NodeId, version: u64, members: PeerSet) {
         if let Err(what) = self.decided.borrow_mut().report(node, version, members) {
-            self.fail(node, FailureRecord::new("members", what));
+            self.fail(node, FailureRecord::with_message(FailureName::Members, what));
         }
         self.builds.get().inspect(|builds| builds.follow_members(self.members()));
     }

@@ -1,7 +1,7 @@
 //! The largest items of a run, beside their limits.
 
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{FailureRecord, MeasuredSize, SizedItem, add_size};
+use seedfast_sim::{FailureName, FailureRecord, FailureRule, MeasuredSize, SizedItem, add_size};
 
 /// Items have grown if the largest exceeds those of the first quarter by half and by this many bytes, which is more than
 /// a few counters add, and if it was reached in this many steps.
@@ -47,8 +47,8 @@ impl SizeMeter {
         let what = format!(
             "a {name} of {bytes} bytes exceeds the limit of {limit}, so it would never arrive: split it, or refuse what causes it"
         );
-        let mut failure = FailureRecord::new("size", what);
-        failure.identity.rule = name.to_owned();
+        let mut failure = FailureRecord::new(FailureName::Size, what);
+        failure.identity.rule = FailureRule::other(name);
         Err(failure.into())
     }
 

@@ -22,7 +22,8 @@ use seedfast_harness::sampler::SECOND;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::trace::TraceSink;
 use seedfast_sim::{
-    BTreeMap, BTreeSet, FailureIdentity, FailureRecord, Nanos, Plan, PlanKey, RunRequest, World, run_plan,
+    BTreeMap, BTreeSet, FailureIdentity, FailureName, FailureRecord, Nanos, Plan, PlanKey, RunRequest, World,
+    run_plan,
 };
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -103,12 +104,12 @@ impl ControlOutcome {
         matches!(self, Self::Complete(failures) if failures.is_empty())
     }
 
-    fn violates(&self, judge: &str) -> bool {
-        self.failures().iter().any(|failure| failure.invariant == judge)
+    fn violates(&self, judge: &FailureName) -> bool {
+        self.failures().iter().any(|failure| failure.invariant == *judge)
     }
 
     /// Whether it shows that what a judge has missed was only late.
-    fn is_witness(&self, judge: &str, is_stall: bool) -> bool {
+    fn is_witness(&self, judge: &FailureName, is_stall: bool) -> bool {
         // A run reports only its first stall, which may hide that of this judge.
         if is_stall { self.has_held() } else { matches!(self, Self::Complete(_)) && !self.violates(judge) }
     }
@@ -138,7 +139,7 @@ pub(super) struct SlowSettings {
     /// The settings because of which a failure was excused.
     responsible: BTreeSet<&'static str>,
     /// The judges of those failures.
-    excused: BTreeSet<String>,
+    excused: BTreeSet<FailureName>,
 }
 
 /// Prepares the control runs of a run, if some of its values are outside of their simulated ranges.
@@ -219,7 +220,7 @@ impl SlowSettings {
     }
 
     /// Whether what a judge misses appears within the time that these settings can explain.
-    fn is_only_late(&mut self, settings: &[&'static str], judge: &str, is_stall: bool) -> bool {
+    fn is_only_late(&mut self, settings: &[&'static str], judge: &FailureName, is_stall: bool) -> bool {
         let slowdown = settings.iter().map(|name| self.outlying[name].ratio()).fold(1, u64::saturating_mul);
         let max_wait = nanos(Duration::from_nanos(self.recovery.saturating_mul(slowdown))).max(MIN_WAIT);
         let mut wait = self.recovery.max(SECOND);
@@ -239,7 +240,13 @@ impl SlowSettings {
     }
 
     /// Whether this wait removes the failure for the first values that have it, on the way from the ranges to the deployed ones.
-    fn only_delay(&mut self, settings: &[&'static str], judge: &str, is_stall: bool, wait: Nanos) -> bool {
+    fn only_delay(
+        &mut self,
+        settings: &[&'static str],
+        judge: &FailureName,
+        is_stall: bool,
+        wait: Nanos,
+    ) -> bool {
         let mut factor: u64 = 1;
         // Every value has reached the deployed one before the factor overflows.
         while factor < u64::MAX {

@@ -4,7 +4,7 @@ use crate::specification::{BrokenRule, RuleChecker, RuleTally, Specification, St
 use seedfast_boundary::{NodeId, Output};
 use seedfast_harness::reporting::add_note;
 use seedfast_sim::evidence::{Doubt, Evidence, RuleEvidence};
-use seedfast_sim::{BTreeSet, FailureRecord};
+use seedfast_sim::{BTreeSet, FailureName, FailureRecord, FailureRule};
 use seedfast_typed::{STEP, decode_step, split_step, step_type_name, step_variants, variant_of_step};
 
 const UNDECODABLE: &str = "use the type of the specification with the same parameters, and without serde's `skip`, `tag` or `flatten`";
@@ -212,15 +212,14 @@ impl SpecificationSet {
         let Some(verdict) = stated.judge.step(value, &mut RuleChecker { origin, rules: &mut stated.rules })
         else {
             let what = format!("{node} reports a `{step_type}` that does not decode: {UNDECODABLE}");
-            return Some(FailureRecord::new(stated.name, what));
+            return Some(FailureRecord::new(FailureName::user(stated.name), what));
         };
         let BrokenRule { rule, what } = verdict.err()?;
         let step = stated.judge.describe(value).unwrap_or_default();
-        let mut failure = FailureRecord::new(
-            stated.name,
-            format!("{node} breaks the rule `{rule}` with {step:.200}: {what}"),
-        );
-        failure.identity.rule = rule.to_owned();
+        let message = format!("{step:.200}: {what}");
+        let what = format!("{node} breaks the rule `{rule}` with {message}");
+        let mut failure = FailureRecord::new(FailureName::user(stated.name), what).quoting(&message);
+        failure.identity.rule = FailureRule::other(rule);
         failure.remark.extend(stated.advice());
         Some(failure)
     }

@@ -4,7 +4,7 @@ use super::scene::ProtocolScene;
 use super::slow_settings::{SlowSettings, TimeDependence};
 use super::{costs, workload};
 use seedfast_boundary::{Instant, one_line};
-use seedfast_sim::{FailureClass, FailureRecord, Seen, Violation};
+use seedfast_sim::{FailureClass, FailureName, FailureRecord, Seen, Violation};
 
 impl ProtocolScene {
     /// Returns what has failed within a turn.
@@ -19,7 +19,8 @@ impl ProtocolScene {
     pub(super) fn outstanding(&mut self) -> Option<(FailureRecord, TimeDependence)> {
         self.healed.filter(|_| !self.running.is_cut_short())?;
         let recovery = std::time::Duration::from_nanos(self.recovery);
-        let impaired: Vec<String> = self.running.impaired.get().iter().map(|node| node.to_string()).collect();
+        let named_nodes = self.running.impaired.get();
+        let impaired: Vec<String> = named_nodes.iter().map(|node| node.to_string()).collect();
         let causes = self.budget.describe_lasting().map(|causes| format!(" ({causes})")).unwrap_or_default();
         let lasting =
             (!impaired.is_empty()).then(|| format!("with only {} impaired{causes}", impaired.join(" and ")));
@@ -27,9 +28,9 @@ impl ProtocolScene {
         if let Some(failure) =
             self.operated.as_ref().and_then(|cluster| cluster.outstanding(recovery, faults))
         {
-            return Some((failure, TimeDependence::Stall));
+            return Some((failure.naming(named_nodes.iter()), TimeDependence::Stall));
         }
-        if let Some(what) = self
+        if let Some(awaited) = self
             .clients
             .as_ref()
             .filter(|clients| !clients.is_idle())
@@ -40,16 +41,17 @@ impl ProtocolScene {
                 count => format!("the cluster of {count} nodes"),
             };
 
-            let mut what = format!("{nodes} stalled for {recovery:?} {faults}: {what}");
+            let mut what = format!("{nodes} stalled for {recovery:?} {faults}: {awaited}");
             if !self.running.has_written() {
                 what +=
                     "; no node has written to its device (a log needs `open` in `start`, and every input)";
             }
-            return Some((FailureRecord::new("progress", what), TimeDependence::Stall));
+            let failure = FailureRecord::new(FailureName::Progress, what).quoting(&awaited);
+            return Some((failure.naming(named_nodes.iter()), TimeDependence::Stall));
         }
         if self.running.is_any_starting() {
             let what = format!("a node is still starting after {recovery:?}");
-            return Some((FailureRecord::new("progress", what), TimeDependence::Stall));
+            return Some((FailureRecord::new(FailureName::Progress, what), TimeDependence::Stall));
         }
         let mut state = self.running.state();
         state.impaired = self.excused();
@@ -66,15 +68,18 @@ impl ProtocolScene {
             let what =
                 format!("the member {node} is not ready after {recovery:?} {faults}: {}", one_line(&why));
             let remark = "\nif a healthy member may stay unready, declare `allow_unready_members`".to_owned();
-            let failure =
-                FailureRecord { node: Some(node.0), remark, ..FailureRecord::new("readiness", what) };
-            return Some((failure, TimeDependence::Stall));
+            let failure = FailureRecord {
+                node: Some(node.0),
+                remark,
+                ..FailureRecord::new(FailureName::Readiness, what).quoting(&why)
+            };
+            return Some((failure.naming(named_nodes.iter()), TimeDependence::Stall));
         };
         let calm =
             lasting.map_or("without faults or requests".to_owned(), |faults| faults + " and no requests");
         failure.what = format!("after {recovery:?} {calm}, {}", failure.what);
         // Nodes that never converge may have lost data.
-        Some((failure, TimeDependence::Missing))
+        Some((failure.naming(named_nodes.iter()), TimeDependence::Missing))
     }
 
     /// Returns the failures that remain without those which only slow deployed settings have caused.
@@ -136,9 +141,11 @@ impl ProtocolScene {
         }
         if let Some((node, why)) = self.healed.and(self.running.restart_loop()) {
             let mut failure = FailureRecord::new(
-                "restart loop",
+                FailureName::RestartLoop,
                 format!("{node} halts again and again without any fault: {why}"),
-            );
+            )
+            .quoting(&why)
+            .naming([node]);
             failure.identity.error = why;
             self.failures.push(failure);
         }

@@ -10,7 +10,7 @@ use crate::definition::InspectableProcess;
 use crate::log::is_write;
 use crate::stack::readiness::ReportedProgress;
 use seedfast_boundary::{HostNote, Input, Kind, NodeId, Now, Outbox, Output, Process, with_notes};
-use seedfast_sim::{FailureRecord, SizedItem};
+use seedfast_sim::{FailureName, FailureRecord, SizedItem};
 use seedfast_typed::MAX_RESPONSE;
 use std::rc::Rc;
 
@@ -62,7 +62,10 @@ impl WatchedProcess {
             HostNote::Undecodable { from, .. } if self.nodes.is_byzantine(from) => {}
             HostNote::Undecodable { from, why } => {
                 let what = format!("{} has dropped an intact message of {from}, which {why}", self.node);
-                self.nodes.fail(self.node, FailureRecord::new("undecodable message", what));
+                self.nodes.fail(
+                    self.node,
+                    FailureRecord::new(FailureName::UndecodableMessage, what).naming([from]),
+                );
             }
             HostNote::Event(bytes, json) => {
                 if let Some(export) = self.nodes.export.get() {

@@ -5,10 +5,12 @@ use crate::kernel::ProgramRole;
 use crate::kernel::progress::TestKind;
 use crate::platform::{in_kernel, leave_nodes};
 use seedfast_harness::add_final_failures;
-use seedfast_sim::{FailureClass, FailureRecord, KernelNotice, NOTICE, Progress, Seen, Violation};
+use seedfast_sim::{
+    FailureClass, FailureName, FailureRecord, FailureRule, KernelNotice, NOTICE, Progress, Seen, Violation,
+};
 use std::time::Duration;
 
-fn hang(invariant: &str, what: String) -> FailureRecord {
+fn hang(invariant: FailureName, what: String) -> FailureRecord {
     FailureRecord { class: FailureClass::Hang, ..FailureRecord::new(invariant, what) }
 }
 
@@ -77,9 +79,9 @@ impl ProgramScene {
     /// Returns the failure that a kernel reports, or the watchdog in its place.
     pub(super) fn reported_failure(&self, seen: Seen<'_>) -> Option<FailureRecord> {
         let observed = String::from_utf8_lossy(seen.bytes);
-        let (invariant, what) = observed.split_once('\n')?;
+        let (_, what) = observed.split_once('\n')?;
         let record = self.kernel(seen.node).borrow_mut().take_failure();
-        let mut failure = record.unwrap_or_else(|| FailureRecord::new(invariant, what));
+        let mut failure = record.unwrap_or_else(|| FailureRecord::new(FailureName::Stuck, what));
         self.watch.add_output(seen.node.0, seen.at.as_nanos(), &mut failure);
         Some(self.at_node(seen.node.0, failure))
     }
@@ -188,7 +190,10 @@ impl ProgramScene {
         });
         stuck.dedup_by_key(|(node, _)| self.watch.program_of(*node));
         let waited = Duration::from_nanos(self.healing.patience());
-        let hang = hang("clients finish", format!("had not succeeded {waited:?} after all faults had ended"));
+        let hang = hang(
+            FailureName::ClientsFinish,
+            format!("had not succeeded {waited:?} after all faults had ended"),
+        );
         let mut failures = Vec::new();
         for (node, _) in stuck {
             failures.extend(
@@ -205,8 +210,9 @@ impl ProgramScene {
     fn judge_test(&self, kind: TestKind) -> Option<FailureRecord> {
         let tests = self.progress.operations.tests.borrow();
         let (node, command) = tests.unfinished(kind)?;
-        let mut failure = hang(command, format!("{command} did not end, although no fault was left"));
-        failure.identity.rule = "hang".to_owned();
+        let mut failure =
+            hang(FailureName::user(command), format!("{command} did not end, although no fault was left"));
+        failure.identity.rule = FailureRule::Hang;
         Some(self.at_node(node, failure))
     }
 
@@ -231,7 +237,7 @@ impl ProgramScene {
             let sign = kernel.missing_sign().filter(|_| !kernel.is_held_back())?;
             let failure = kernel.health_failure();
             let cause = failure.map(|failure| format!(", which {failure}")).unwrap_or_default();
-            Some(self.at_node(node, hang("ready", format!("has never {sign}{cause}"))))
+            Some(self.at_node(node, hang(FailureName::Ready, format!("has never {sign}{cause}"))))
         });
         if failures.is_empty() {
             failures.extend(unready);

@@ -2,7 +2,7 @@
 
 use seedfast_boundary::checksum::xxh3_64;
 use seedfast_boundary::{Input, Instant, NodeId, Output};
-use seedfast_sim::{BTreeMap, FailureRecord, Nanos};
+use seedfast_sim::{BTreeMap, FailureName, FailureRecord, Nanos};
 
 /// Number of turns after which a run ends early. Whether so many messages are a storm is left to the other seeds.
 const MAX_TURNS: u64 = 500_000;
@@ -52,7 +52,7 @@ impl InnerTurns {
         self.turns += 1;
         (self.turns - self.latest.1 > MAX_TURNS_PER_INSTANT).then(|| {
             FailureRecord::new(
-                "livelock",
+                FailureName::Livelock,
                 format!("{node} took more than {MAX_TURNS_PER_INSTANT} turns while no time passed"),
             )
         })

@@ -13,7 +13,7 @@ use seedfast_boundary::{Geometry, NodeId, ObservationKind, PeerSet};
 use seedfast_harness::reporting::{UPGRADE_FROM, add_note};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::{FailureRecord, Fault, Formatted, Plan, PlanKey, SceneStrike, Seen};
+use seedfast_sim::{FailureName, FailureRecord, Fault, Formatted, Plan, PlanKey, SceneStrike, Seen};
 use seedfast_typed::{STEP, split_step};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -254,9 +254,9 @@ impl RunBuilds {
     pub(in crate::simulation) fn excuses(&self, failure: &FailureRecord, members: PeerSet) -> bool {
         let RolloutProgress { old, is_final, .. } = self.progress.get();
         let is_refused = self.link.has_refused_latest.get() && !old.and(members).is_empty();
-        let is_excused = match failure.identity.invariant.as_str() {
-            "progress" => is_refused,
-            "change of members" => is_refused || (is_final && !old.and_not(members).is_empty()),
+        let is_excused = match failure.identity.invariant {
+            FailureName::Progress => is_refused,
+            FailureName::ChangeOfMembers => is_refused || (is_final && !old.and_not(members).is_empty()),
             _ => false,
         };
         self.update(|progress| progress.is_undecided |= is_excused);

@@ -13,7 +13,7 @@ use seedfast_boundary::{
 };
 use seedfast_harness::reporting::OLD_PROGRAM_FAILED;
 use seedfast_runtime::recording::put_input;
-use seedfast_sim::{CLUSTER, FailureRecord};
+use seedfast_sim::{CLUSTER, FailureName, FailureRecord};
 use seedfast_typed::{BranchOracle, MALFORMED_REQUEST, Messaging, MetricSet};
 use seedfast_worker::panics::quietly;
 use std::any::Any;
@@ -108,7 +108,7 @@ impl ProgramLink {
     fn refuse(&self, why: String) {
         let sentence =
             self.refusal.get_or_init(|| format!("{OLD_PROGRAM_FAILED}{} {why}", self.program.path.display()));
-        self.failure.get_or_init(|| FailureRecord::new("old program", sentence));
+        self.failure.get_or_init(|| FailureRecord::new(FailureName::OldProgram, sentence));
     }
 
     /// Makes the call, and passes the facts of its reply to `take`, except for those of panics and errors.
@@ -188,7 +188,10 @@ fn take_panic(node: NodeId, fact: &[u8]) -> Result<FailureRecord, Malformed> {
     // The directories depend on the machine that has built it, and the sentence is part of the trace.
     let file = path.rsplit(['/', '\\']).next().unwrap_or_default();
     let what = format!("{node}, in the old build: {message} ({file}:{})", reader.u32()?);
-    let mut failure = FailureRecord { node: Some(node.0), ..FailureRecord::new("panic", what) };
+    let mut failure = FailureRecord {
+        node: Some(node.0),
+        ..FailureRecord::new(FailureName::Panic, what).quoting(&message)
+    };
     failure.identity.program = "old build".to_owned();
     failure.identity.set_panic(&message, &path, Some(reader.u32()?));
     Ok(failure)

@@ -12,7 +12,7 @@ use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::sampler::Draw;
 use seedfast_harness::workloads::{ReadyWorkload, WorkloadKind};
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
-use seedfast_sim::{BTreeMap, FailureRecord, NamedOperation, Nanos};
+use seedfast_sim::{BTreeMap, FailureName, FailureRecord, NamedOperation, Nanos};
 use std::collections::VecDeque;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
@@ -359,12 +359,18 @@ fn check<M: ReferenceModel>(
         let operations = operations.collect();
         if is_exhaustive {
             let what = format!("no order of the operations explains {what}");
-            return vec![FailureRecord { operations, ..FailureRecord::new("linearizable", what) }];
+            return vec![FailureRecord {
+                operations,
+                ..FailureRecord::with_message(FailureName::user("linearizable"), what)
+            }];
         }
         let what = format!(
             "the search exceeded its budget without an order that explains {what}; to decide it, implement `key` or lower `operations`"
         );
-        undecided.get_or_insert(FailureRecord { operations, ..FailureRecord::new("undecided", what) });
+        undecided.get_or_insert(FailureRecord {
+            operations,
+            ..FailureRecord::with_message(FailureName::Undecided, what)
+        });
     }
     undecided.into_iter().collect()
 }

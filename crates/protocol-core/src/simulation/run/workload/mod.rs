@@ -14,7 +14,6 @@ mod wrapped;
 
 pub use generated::{ReferenceModel, RequestDraw};
 pub use kinds::{Returned, TxnStep};
-pub(super) use ready::DURABILITY;
 pub(super) use source::{NextRequest, OperationLog, POLL, RequestEnd, RequestSource, SessionScope};
 
 use super::clients::ClientsSetup;
@@ -23,7 +22,7 @@ use crate::simulation::plan::phases::RunPhases;
 use seedfast_harness::checkers::ConsistencyModel;
 use seedfast_harness::workloads::{ReadyWorkload, WorkloadKind};
 use seedfast_harness::{ValueOrder, time_stretch};
-use seedfast_sim::FailureRecord;
+use seedfast_sim::{FailureName, FailureRecord, FailureRule};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -276,14 +275,13 @@ impl<Q: 'static, R: 'static> ClientWorkload<Q, R> {
     }
 }
 
-/// The anomalies of a read that lacks an acknowledged write: in a set, a queue or a stream, and in a counter.
-const MISSING_WRITES: [&str; 2] = ["lost", "too-low"];
-
 /// Returns how a failure of a workload depends on time.
 pub(super) fn time_dependence(failure: &FailureRecord) -> Option<TimeDependence> {
-    match failure.identity.invariant.as_str() {
-        steady::JUDGE => Some(TimeDependence::Stall),
-        DURABILITY => Some(TimeDependence::Missing),
-        _ => MISSING_WRITES.contains(&failure.identity.rule.as_str()).then_some(TimeDependence::Missing),
+    match (&failure.identity.invariant, &failure.identity.rule) {
+        (FailureName::SteadyService, _) => Some(TimeDependence::Stall),
+        (FailureName::Durability, _) | (_, FailureRule::Lost | FailureRule::TooLow) => {
+            Some(TimeDependence::Missing)
+        }
+        _ => None,
     }
 }

@@ -10,11 +10,9 @@ use seedfast_harness::sampler::MILLI;
 use seedfast_harness::workloads::{NextOperation, ReadyWorkload, WorkloadKind, WorkloadRequest};
 use seedfast_harness::{EndingProgress, HistoryChecker, ModelJudge, WorkloadSource, check_history};
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{FailureRecord, Nanos};
+use seedfast_sim::{FailureName, FailureRecord, Nanos};
 use std::sync::Arc;
 
-/// The judge that requires acknowledged writes in the final reads.
-pub(crate) const DURABILITY: &str = "durability";
 /// The first pause after a final operation was in vain. It doubles at most five times.
 const SETBACK_PAUSE: Nanos = 20 * MILLI;
 /// The final reads count as progress up to this multiple of the operations. A queue that never empties is a stall.
@@ -253,10 +251,12 @@ impl<Q, R> RequestSource<Q, R> for ReadySource<Q, R> {
         judge.settings = self.settings.check_settings();
         let mut failures =
             check_history(&log.history, &judge, self.mapping.checker, evidence.of(judge.name), &|_, _| ())
-                .unwrap_or_else(|malformed| vec![FailureRecord::new("history", malformed.what)]);
+                .unwrap_or_else(|malformed| {
+                    vec![FailureRecord::with_message(FailureName::History, malformed.what)]
+                });
         // A weak model permits a read that lacks a write, but not permanently.
         let lost = (0..self.clients.len()).find_map(|client| self.source.ending.lost_writes(client));
-        failures.extend(lost.map(|what| FailureRecord::new(DURABILITY, what)));
+        failures.extend(lost.map(|what| FailureRecord::with_message(FailureName::Durability, what)));
         failures
     }
 }

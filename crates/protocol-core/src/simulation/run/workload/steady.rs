@@ -6,10 +6,10 @@
 use super::{NextRequest, OperationLog, RequestEnd, RequestSource};
 use crate::simulation::run::clients::ClientsSetup;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{FailureRecord, Nanos};
+use seedfast_sim::{FailureName, FailureRecord, Nanos};
 use std::time::Duration;
 
-pub(super) const JUDGE: &str = "steady service";
+const JUDGE: &str = FailureName::SteadyService.as_str();
 /// The number of requests within the protocol's timeout. One that is retried for longer than their distance is interrupted.
 const REQUESTS_PER_TIMEOUT: u64 = 8;
 /// The number of requests in a row that show a steady service.
@@ -120,7 +120,7 @@ impl<Q, R> RequestSource<Q, R> for SteadySource<Q, R> {
                 Duration::from_nanos(self.elapsed),
                 Duration::from_nanos(self.pause),
             );
-            failures.push(FailureRecord::new(JUDGE, what));
+            failures.push(FailureRecord::new(FailureName::SteadyService, what));
         }
         failures
     }

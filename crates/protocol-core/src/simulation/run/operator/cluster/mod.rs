@@ -17,8 +17,8 @@ use seedfast_harness::FaultBudget;
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{
-    ClientId, ClientInput, ClientOutbox, FailureRecord, Nanos, OperatorStep, OperatorVerb, OperatorWork,
-    Plan, PlanKey,
+    ClientId, ClientInput, ClientOutbox, FailureName, FailureRecord, Nanos, OperatorStep, OperatorVerb,
+    OperatorWork, Plan, PlanKey,
 };
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -236,14 +236,19 @@ impl OperatedCluster {
             if self.running.decided.borrow().changes() == 0 {
                 what += "; no node has reported any change with `cx.set_members`";
             }
-            return Some(FailureRecord::new("change of members", what));
+            return Some(
+                FailureRecord::new(FailureName::ChangeOfMembers, what)
+                    .quoting(&attempt)
+                    .naming(members.iter()),
+            );
         }
         let node = self.restoring.and(members).iter().find(|node| self.is_restored(*node) == Some(false))?;
         (!self.unable_to_recover().contains(node)).then(|| {
             FailureRecord::new(
-                "lost data",
+                FailureName::LostData,
                 format!("{node} has not recovered the data of its lost disk after {time:?} {faults}"),
             )
+            .naming([node])
         })
     }
 

@@ -1,0 +1,19 @@
+//! The verdict at the end of a trace, which stores a failure only as its printed name and its sentence.
+
+use crate::failure::FailureName;
+
+/// Whether a verdict has the form in which the world reports a panic, a contract, a livelock or a misused device.
+///
+/// Only the advice about two traces that differ needs this, because their runs may be gone. Everything else reads the
+/// record of the failure.
+pub fn is_verdict_on_process(invariant: &str, what: &str) -> bool {
+    let (first, rest) = what.split_once(' ').unwrap_or_default();
+    let number = first.trim_end_matches(':').strip_prefix(['n', 'c']);
+    let begins_with_endpoint = number.is_some_and(|number| number.parse::<u8>().is_ok());
+    match FailureName::of_stored(invariant) {
+        // The name of a program's node may be any word.
+        FailureName::Panic => first.ends_with(':'),
+        FailureName::Livelock | FailureName::Storage => begins_with_endpoint,
+        _ => begins_with_endpoint && rest.starts_with(&format!("contract {invariant} (")),
+    }
+}
