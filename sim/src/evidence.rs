@@ -19,10 +19,14 @@
 //! assert_eq!(sum.warnings().count(), 0);
 //! ```
 
+mod kinds;
+
 use crate::FailureIdentity;
 use crate::costs::{CostEvidence, SizeEvidence, SizedItem};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+
+pub use kinds::{SubjectKind, WarningKind};
 
 /// Maximum number of characters of a line that is kept as an example.
 const LONGEST_EXAMPLE: usize = 200;
@@ -52,12 +56,14 @@ pub struct Evidence {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SubjectEvidence {
+    #[serde(default = "SubjectKind::unstated")]
+    kind: SubjectKind,
     #[serde(skip_serializing_if = "is_default")]
     counts: BTreeMap<String, u64>,
     #[serde(skip_serializing_if = "is_default")]
     example: Option<(u64, String)>,
     #[serde(skip_serializing_if = "is_default")]
-    doubts: BTreeMap<String, WeighedDoubt>,
+    doubts: BTreeMap<WarningKind, WeighedDoubt>,
     #[serde(skip_serializing_if = "is_default")]
     rules: BTreeMap<String, RuleEvidence>,
 }
@@ -93,8 +99,10 @@ struct WeighedDoubt(u64, u64, Option<(u64, Doubt)>);
 pub struct EvidenceWarning<'a> {
     /// The judge, program or other subject.
     pub subject: &'a str,
-    /// The stable name of this kind of doubt, such as `no-match`.
-    pub kind: &'a str,
+    /// What that subject is.
+    pub subject_kind: SubjectKind,
+    /// The kind of the doubt, such as `no-match`.
+    pub kind: &'a WarningKind,
     /// The lowest seed that raised the doubt.
     pub seed: u64,
     /// The doubt as that seed described it.
@@ -139,27 +147,37 @@ impl SubjectEvidence {
     }
 
     /// Raises a warning, whatever the other seeds show.
-    pub fn warn(&mut self, kind: &str, doubt: Doubt) -> &mut Self {
+    pub fn warn(&mut self, kind: impl Into<WarningKind>, doubt: Doubt) -> &mut Self {
         self.weigh(kind, 1, 0, || doubt)
     }
 
     /// Raises a warning unless `is_met` in at least one seed.
-    pub fn expect(&mut self, kind: &str, is_met: bool, doubt: impl FnOnce() -> Doubt) -> &mut Self {
+    pub fn expect(
+        &mut self,
+        kind: impl Into<WarningKind>,
+        is_met: bool,
+        doubt: impl FnOnce() -> Doubt,
+    ) -> &mut Self {
         self.weigh(kind, 1, if is_met { u64::MAX } else { 0 }, doubt)
     }
 
     /// Raises a warning if the sum of `doubtful` over all seeds exceeds that of `sound`.
     pub fn weigh(
         &mut self,
-        kind: &str,
+        kind: impl Into<WarningKind>,
         doubtful: u64,
         sound: u64,
         doubt: impl FnOnce() -> Doubt,
     ) -> &mut Self {
         // If the sums raise the doubt, so does at least one seed. The others need no text.
         let text = (doubtful > sound).then(|| (0, doubt()));
-        entry(&mut self.doubts, kind).merge(&WeighedDoubt(doubtful, sound, text));
+        self.doubts.entry(kind.into()).or_default().merge(&WeighedDoubt(doubtful, sound, text));
         self
+    }
+
+    /// Returns what the subject is.
+    pub fn kind(&self) -> SubjectKind {
+        self.kind
     }
 
     /// Returns the counts by their labels.
@@ -178,6 +196,7 @@ impl SubjectEvidence {
     }
 
     fn merge(&mut self, other: &SubjectEvidence) {
+        self.kind = self.kind.max(other.kind);
         for (label, number) in &other.counts {
             self.count(label, *number);
         }
@@ -186,7 +205,7 @@ impl SubjectEvidence {
         }
         keep_lowest(&mut self.example, &other.example);
         for (kind, doubt) in &other.doubts {
-            entry(&mut self.doubts, kind).merge(doubt);
+            self.doubts.entry(kind.clone()).or_default().merge(doubt);
         }
     }
 }
@@ -204,6 +223,14 @@ impl Evidence {
     /// values of a run, because the sum keeps each of them.
     pub fn of(&mut self, subject: &str) -> &mut SubjectEvidence {
         entry(&mut self.subjects, subject)
+    }
+
+    /// Returns the evidence about a subject of this kind.
+    #[doc(hidden)]
+    pub fn of_kind(&mut self, kind: SubjectKind, subject: &str) -> &mut SubjectEvidence {
+        let evidence = self.of(subject);
+        evidence.kind = evidence.kind.max(kind);
+        evidence
     }
 
     /// Returns all subjects by their names.
@@ -236,16 +263,18 @@ impl Evidence {
         self.untested.as_deref()
     }
 
-    /// Removes the doubts of which `is_allowed` accepts the subject and the kind.
-    pub fn allow(&mut self, is_allowed: impl Fn(&str, &str) -> bool) {
+    /// Removes the doubts of which `is_allowed` accepts the name and the kind of the subject, and the kind.
+    pub fn allow(&mut self, is_allowed: impl Fn(&str, SubjectKind, &WarningKind) -> bool) {
         for (name, subject) in &mut self.subjects {
-            subject.doubts.retain(|kind, _| !is_allowed(name, kind));
+            subject.doubts.retain(|kind, _| !is_allowed(name, subject.kind, kind));
         }
     }
 
     /// Removes the doubts that a user has accepted, each as `KIND` or `SUBJECT: KIND`, and keeps that list for reports.
     pub fn accept(&mut self, allowed: &[impl AsRef<str>]) {
-        self.allow(|subject, kind| allowed.iter().any(|entry| names_warning(entry.as_ref(), subject, kind)));
+        self.allow(|subject, _, kind| {
+            allowed.iter().any(|entry| names_warning(entry.as_ref(), subject, kind))
+        });
         self.allowed = allowed.iter().map(|entry| entry.as_ref().to_owned()).collect();
     }
 
@@ -306,7 +335,14 @@ impl Evidence {
         self.subjects.iter().flat_map(|(subject, evidence)| {
             evidence.doubts.iter().filter_map(move |(kind, WeighedDoubt(doubtful, sound, text))| {
                 let (seed, doubt) = text.as_ref().filter(|_| doubtful > sound)?;
-                Some(EvidenceWarning { subject, kind, seed: *seed, doubt, weight: *doubtful })
+                Some(EvidenceWarning {
+                    subject,
+                    subject_kind: evidence.kind,
+                    kind,
+                    seed: *seed,
+                    doubt,
+                    weight: *doubtful,
+                })
             })
         })
     }
@@ -314,9 +350,9 @@ impl Evidence {
 
 /// Whether an entry of `allow_warnings`, which is `KIND` or `SUBJECT: KIND`, names a warning.
 #[doc(hidden)]
-pub fn names_warning(entry: &str, subject: &str, kind: &str) -> bool {
+pub fn names_warning(entry: &str, subject: &str, kind: &WarningKind) -> bool {
     // Both parts may contain a colon, because users name judges and the functions of adapters.
-    let Some(start) = entry.trim_end().strip_suffix(kind) else { return false };
+    let Some(start) = entry.trim_end().strip_suffix(kind.as_str()) else { return false };
     start.is_empty() || start.trim_end().strip_suffix(':').is_some_and(|own| own.trim() == subject.trim())
 }
 

@@ -1,5 +1,7 @@
 //! Failures that a team has accepted for now. A campaign counts them, and neither fails nor stops.
 
+use crate::evidence::WarningKind;
+
 /// The known failures of a [scenario](crate::Scenario::known_failures).
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -11,7 +13,7 @@ pub struct KnownFailures {
 
 impl KnownFailures {
     /// The subject and the kind of that warning.
-    pub const WARNING: (&str, &str) = ("known failures", "mostly-known");
+    pub const WARNING: (&str, WarningKind) = ("known failures", WarningKind::MostlyKnown);
 
     /// Adds the kinds that contain `pattern`. A `^` before it stands for their beginning, and a `$` after it for their end.
     ///

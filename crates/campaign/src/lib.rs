@@ -80,7 +80,7 @@ pub use run::events::matches_words;
 pub use run::execute::{execute, run};
 pub use run::extra_runs::extra_run;
 pub use run::failure_kind::{FailureKind, is_panic_kind, is_same_kind, panic_kind, without_folders};
-pub use run::known::{ITEM_MARK, KnownTally, TO_REVIEW, known_exit, review_items, short_id};
+pub use run::known::{ITEM_MARK, KnownTally, known_exit, review_items, short_id};
 pub use run::monitor::{RunMonitor, is_repetition, run_subject};
 pub use run::pool::{PooledRun, RunPool, run_one};
 pub use run::template::template;

@@ -63,12 +63,6 @@ pub fn add_clients(schedule: &mut Schedule, draws: &Draws, clients: u8) {
     crate::sampler::generic::add_clients(schedule, draws, clients);
 }
 
-/// The beginning of the subject of the evidence about a fault rule.
-pub const RULE_SUBJECT: &str = "rule ";
-
-/// The beginning of the subject of the evidence about a role.
-pub const ROLE_SUBJECT: &str = "role ";
-
 /// Makes the sentences about an operation use the words of its protocol.
 pub fn set_wording(history: &mut ClientHistory, operation: u32, wording: OperationWording) {
     history.wording.insert(operation, wording);

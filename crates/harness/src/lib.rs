@@ -37,9 +37,9 @@ pub use checkers::history::OperationWording;
 pub use checkers::syntax::{DatumParser, history_value};
 pub use checkers::verdict::{ModelJudge, check_history, expect_results};
 pub use internals::{
-    ROLE_SUBJECT, RULE_SUBJECT, add_clients, add_final_failures, add_rule_evidence, demands_lines,
-    forbids_line, judged_log, line_failures, malformed_text, mark_final, reads_line, selects_line,
-    set_process, set_wording, strike_tracker,
+    add_clients, add_final_failures, add_rule_evidence, demands_lines, forbids_line, judged_log,
+    line_failures, malformed_text, mark_final, reads_line, selects_line, set_process, set_wording,
+    strike_tracker,
 };
 pub use judges::fields::find as find_field;
 pub use process_spec::{ProcessObserver, ProcessSpec, SettingRanges};

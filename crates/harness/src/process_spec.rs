@@ -9,7 +9,7 @@ use crate::rules::{FaultHost, HostKind, StrikeTracker};
 use crate::sampler::{Draws, MILLI, SECOND};
 use crate::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_boundary::{Instant, NodeId, ObservationKind, PeerSet};
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectKind, WarningKind};
 use seedfast_sim::scope::ExplorationScope;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::strike::PlannedStrike;
@@ -230,7 +230,7 @@ impl ProcessObserver {
         // A scene does not see the operations of devices.
         self.strikes.add_evidence(evidence, &|_, _| true);
         if let Some(doubt) = &self.idle_faults {
-            evidence.of(FAULTS).warn("idle-faults", doubt.clone());
+            evidence.of_kind(SubjectKind::Faults, FAULTS).warn(WarningKind::IdleFaults, doubt.clone());
         }
         self.warnings.apply(evidence);
     }

@@ -2,7 +2,7 @@
 //! the causes of mismatches, and the words that both have to spell alike.
 
 use crate::sampler::MILLI;
-use seedfast_sim::evidence::{Evidence, SubjectEvidence};
+use seedfast_sim::evidence::{Evidence, SubjectEvidence, SubjectKind};
 use seedfast_sim::{Plan, PlanKey};
 use std::sync::OnceLock;
 
@@ -27,7 +27,7 @@ pub const NOTE_SUBJECT: &str = "note on ";
 
 /// Adds a note of at most 200 characters about a subject. Reports show the counts that are added to the result.
 pub fn add_note<'a>(evidence: &'a mut Evidence, subject: &str, text: &str) -> &'a mut SubjectEvidence {
-    evidence.of(&format!("{NOTE_SUBJECT}{subject}")).quote(text)
+    evidence.of_kind(SubjectKind::Note, &format!("{NOTE_SUBJECT}{subject}")).quote(text)
 }
 
 /// The note that counts seeds by the protocol's main timeout.
@@ -61,7 +61,9 @@ impl TimeScale {
         let quantities =
             [(MAIN_TIMEOUT, self.main_timeout), (SEED_TIMEOUT, self.timeout), (FAULT_LENGTH, self.faults)];
         for (quantity, millis) in quantities {
-            evidence.of(&format!("{NOTE_SUBJECT}{quantity}")).count(&millis.to_string(), 1);
+            evidence
+                .of_kind(SubjectKind::Note, &format!("{NOTE_SUBJECT}{quantity}"))
+                .count(&millis.to_string(), 1);
         }
     }
 }

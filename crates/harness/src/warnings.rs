@@ -34,7 +34,7 @@ impl WarningPolicy {
     /// Applies the policy to the warning about known failures, which only a campaign can raise.
     pub fn apply_to_known(&self, mut known: KnownFailures) -> KnownFailures {
         let (subject, kind) = KnownFailures::WARNING;
-        known.allows_majority = self.allowed.iter().any(|entry| names_warning(entry, subject, kind));
+        known.allows_majority = self.allowed.iter().any(|entry| names_warning(entry, subject, &kind));
         known
     }
 }

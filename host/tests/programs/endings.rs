@@ -222,7 +222,7 @@ fn an_excused_adapter_is_counted_and_warns_if_it_had_written() {
         let executed = cluster.executor().unwrap().execute(RunRequest::whole(0, &plan), &mut NoTrace);
         let evidence = executed.unwrap().outcome.evidence;
         assert_eq!(evidence.subjects()["workload user"].counts()["adapters without a final write"], 1);
-        assert_eq!(evidence.warnings().any(|warning| warning.kind == "no-final-write"), warns);
+        assert_eq!(evidence.warnings().any(|warning| warning.kind.as_str() == "no-final-write"), warns);
     }
 }
 

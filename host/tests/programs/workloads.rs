@@ -172,7 +172,7 @@ fn only_a_doubtful_adapter_has_warnings() {
         let outcome =
             cluster.executor().unwrap().execute(RunRequest::whole(1, &plan), &mut NoTrace).unwrap().outcome;
         assert!(outcome.broken.is_none());
-        Vec::from_iter(outcome.evidence.warnings().map(|warning| warning.kind)).join(" ")
+        Vec::from_iter(outcome.evidence.warnings().map(|warning| warning.kind.as_str())).join(" ")
     };
     assert_eq!(warnings(with_database("set", WorkloadKind::Set, usize::MAX)), "");
     let chatty = || {

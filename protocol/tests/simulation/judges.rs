@@ -87,7 +87,7 @@ fn a_rule_targets_the_holder_of_a_role() {
 #[test]
 fn a_pass_that_checked_nothing_has_a_warning() {
     let warning = |scenario: Protocol<Primary>| {
-        run(&scenario, 0).evidence.warnings().next().map(|warning| warning.kind.to_owned())
+        run(&scenario, 0).evidence.warnings().next().map(|warning| warning.kind.to_string())
     };
     assert_eq!(warning(primary(Bug::None)).unwrap(), "no-judges");
     assert_eq!(warning(primary(Bug::None).allow_warning("no-judges")), None);
@@ -107,7 +107,7 @@ fn a_judge_that_reads_only_the_times_of_events_has_no_warning() {
 
     let judged = with_registers(Bug::None).judge("times", || EventTimes).judge("idle", || IdleJudge);
     let evidence = run(&judged, 0).evidence;
-    let unmatched = evidence.warnings().filter(|warning| warning.kind == "no-match");
+    let unmatched = evidence.warnings().filter(|warning| warning.kind.as_str() == "no-match");
     assert_eq!(unmatched.map(|warning| warning.subject).collect::<Vec<_>>(), ["idle"]);
 }
 

@@ -83,5 +83,6 @@ fn warnings(scenario: &dyn Scenario, seeds: u64) -> Vec<String> {
         assert_eq!(outcome.broken, None, "seed {seed}");
         evidence.merge(&outcome.evidence);
     }
-    evidence.warnings().map(|warning| warning.kind.to_owned()).collect()
+    assert!(evidence.warnings().all(|warning| warning.kind.is_built_in()), "{evidence:?}");
+    evidence.warnings().map(|warning| warning.kind.to_string()).collect()
 }

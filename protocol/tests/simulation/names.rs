@@ -2,6 +2,7 @@
 
 use crate::commands::command;
 use seedfast_protocol::prelude::*;
+use seedfast_sim::evidence::SubjectKind;
 use serde_json::Value;
 
 /// It calls a function with a random number at each tick.
@@ -100,5 +101,15 @@ fn a_judge_with_a_name_of_the_engine_is_shrunk_replayed_merged_and_known() {
 
         let known = protocol.known("a ticket", name).allow_warning("mostly-known");
         command(known, "run --jobs 1 --seeds 0..1 --out", &format!("{out}/known"), 0);
+    }
+}
+
+#[test]
+fn a_judge_is_listed_as_a_property_whatever_its_name() {
+    for name in ["note on orders", "rule of three", "client retries", "faults"] {
+        let protocol = ticks(|_| ()).invariant(name, |nodes: &[&Ticking]| nodes.len() <= 2);
+        assert_eq!(crate::run(&protocol, 0).evidence.subjects()[name].kind(), SubjectKind::Property);
+        let report = command(protocol, "replay ticks", "0", 0);
+        assert!(report.contains(name), "{report}");
     }
 }

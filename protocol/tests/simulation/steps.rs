@@ -376,7 +376,7 @@ fn steps_find_their_specification_by_the_name_of_their_type() {
     struct UnusedStep;
     let evidence = run(&electors(ElectionBug::None).specification(no_rules::<UnusedStep>()), 0).evidence;
     let warning = evidence.warnings().next().unwrap();
-    assert_eq!((warning.subject, warning.kind), ("Lax", "no-steps"));
+    assert_eq!((warning.subject, warning.kind.as_str()), ("Lax", "no-steps"));
     assert!(warning.doubt.remedy.contains("`UnusedStep`") && warning.doubt.remedy.contains("`StartStep`"));
 
     #[derive(Debug, Serialize, Deserialize)]

@@ -19,6 +19,7 @@ use crate::engine::regressions::{RegressionResult, TriedRegression};
 use crate::engine::tally::Tally;
 use crate::explore::census::Census;
 use crate::store::inputs::{self, FileHashes, ScenarioInputs};
+use crate::store::old_subjects;
 use seedfast_sim::{Scenario, costs_of, sizes_of};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -243,7 +244,8 @@ impl SavedCampaign {
                 "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 9; use the build that wrote it"
             )));
         }
-        let kept: SavedCampaign = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+        let mut kept: SavedCampaign =
+            serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
         let shard = kept.shard.1 > 0 && kept.shard.0 < kept.shard.1;
         let lacks_examples = kept.refusals.0.values().any(|refused| refused.examples.is_empty())
             || kept.sums.signatures.values().any(|signature| signature.examples.is_empty());
@@ -258,6 +260,7 @@ impl SavedCampaign {
         {
             return Err(wrong("its contents are inconsistent".to_owned()));
         }
+        kept.sums.tallies.iter_mut().for_each(|tally| old_subjects::state_kinds(&mut tally.evidence));
         Ok(Some(kept))
     }
 

@@ -5,11 +5,8 @@ use crate::base::text::count;
 use crate::engine::canaries::{CONCLUSIVE_SEEDS, CanaryResult, CanaryTally};
 use crate::engine::tally::Tally;
 use seedfast_sim::CanaryCatch;
-use seedfast_sim::evidence::Doubt;
+use seedfast_sim::evidence::{Doubt, WarningKind};
 use serde_json::{Value, json};
-
-/// The kind of the warning about a campaign in which every canary has survived.
-pub(super) const NO_CATCH: &str = "no-catch";
 
 /// Adds the warning, if enough seeds were sabotaged in vain.
 pub(super) fn add_warning(tally: &mut Tally) {
@@ -25,7 +22,7 @@ pub(super) fn add_warning(tally: &mut Tally) {
         ),
         "check that clients read what they wrote, and that a model or a rule can reject it (docs/protocols/canaries.md)",
     );
-    tally.evidence.of("canaries").warn(NO_CATCH, doubt);
+    tally.evidence.of("canaries").warn(WarningKind::NoCatch, doubt);
 }
 
 fn survivors(canaries: &CanaryTally) -> Vec<&'static str> {

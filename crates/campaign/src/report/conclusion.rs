@@ -13,9 +13,9 @@ use crate::explore::coverage::ScheduleCoverage;
 use crate::investigation::{Investigation, Investigations};
 use crate::report;
 use crate::report::evidence::{self, ScenarioWarning};
-use crate::report::warning_class::{NO_SEEDS, STALE_REGRESSION, Strictness};
+use crate::report::warning_class::Strictness;
 use seedfast_sim::Probe;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_sim::sorting::SharedSort;
 use std::path::Path;
 
@@ -95,7 +95,7 @@ impl Conclusion {
                     Doubt::new(format!("it was skipped: {why}"), "delete it, or keep its failure again");
                 // The line that accepts the warning has to work in every checkout.
                 let name = Path::new(file).file_name().unwrap_or_default().to_string_lossy();
-                tally.evidence.of(&name).warn(STALE_REGRESSION, doubt.with_example(file));
+                tally.evidence.of(&name).warn(WarningKind::StaleRegression, doubt.with_example(file));
             }
         }
         self.regressions = regressions;
@@ -150,7 +150,7 @@ impl Conclusion {
         if self.has_held()
             && let Some((_, tally)) = self.findings.scenarios.first_mut()
         {
-            tally.evidence.of("campaign").warn(NO_SEEDS, Doubt::new("no new seed ran", remedy));
+            tally.evidence.of("campaign").warn(WarningKind::NoSeeds, Doubt::new("no new seed ran", remedy));
         }
     }
 

@@ -1,17 +1,14 @@
 //! Formats what the judges examined, and the warnings that follow from it.
 
-use super::canaries::NO_CATCH;
 use super::kinds::pasteable;
 use super::notes;
-use super::warning_class::{NO_SEEDS, STALE_REGRESSION, Strictness, WarningClass};
+use super::warning_class::{Strictness, WarningClass};
 use crate::base::secrets;
 use crate::base::text::{Paint, count, grouped, percent, wrapped};
-use crate::run::known::TO_REVIEW;
 use crate::store::scenario_files;
-use seedfast_harness::reporting::NOTE_SUBJECT;
-use seedfast_harness::warnings::FAULTS;
-use seedfast_harness::{ROLE_SUBJECT, RULE_SUBJECT};
-use seedfast_sim::evidence::{Evidence, EvidenceWarning, RuleEvidence, SubjectEvidence, names_warning};
+use seedfast_sim::evidence::{
+    Evidence, EvidenceWarning, RuleEvidence, SubjectEvidence, SubjectKind, WarningKind, names_warning,
+};
 use seedfast_sim::sorting::SharedSort;
 use serde_json::{Map, Value, json};
 use std::fmt::Write as _;
@@ -38,15 +35,15 @@ impl<'a> ScenarioWarning<'a> {
         let accepted = evidence.accepted();
         let mut all: Vec<_> = evidence
             .warnings()
-            .filter(|warning| warning.kind != TO_REVIEW)
+            .filter(|warning| *warning.kind != WarningKind::ToReview)
             .filter(|warning| {
-                warning.kind == NO_SEEDS
+                *warning.kind == WarningKind::NoSeeds
                     || !accepted.iter().any(|entry| names_warning(entry, warning.subject, warning.kind))
             })
             .map(|warning| ScenarioWarning {
                 scenario,
                 warning,
-                counts: WarningClass::of(warning.subject, warning.kind).counts(evidence, strictness),
+                counts: WarningClass::of(warning.subject_kind, warning.kind).counts(evidence, strictness),
                 allow_list: evidence.allow_list(),
             })
             .collect();
@@ -57,12 +54,12 @@ impl<'a> ScenarioWarning<'a> {
     /// Returns the line that accepts this warning: in TOML for a cluster file, and otherwise in Rust.
     pub(crate) fn allow_line(&self) -> Option<String> {
         let EvidenceWarning { subject, kind, .. } = self.warning;
-        if kind == NO_SEEDS {
+        if *kind == WarningKind::NoSeeds {
             return None;
         }
         // The name of a test may contain a secret, which the escapes of the line would reveal.
         let entry =
-            if secrets::mask(subject) == subject { format!("{subject}: {kind}") } else { kind.to_owned() };
+            if secrets::mask(subject) == subject { format!("{subject}: {kind}") } else { kind.to_string() };
         let is_toml = scenario_files::stem(self.scenario).is_some();
         Some(pasteable(is_toml, &|escape| {
             if !is_toml {
@@ -86,7 +83,7 @@ impl<'a> ScenarioWarning<'a> {
     pub(crate) fn json(&self) -> Value {
         let EvidenceWarning { subject, kind, seed, doubt, .. } = self.warning;
         json!({
-            "scenario": self.scenario, "subject": subject, "kind": kind, "what": doubt.what, "remedy": doubt.remedy,
+            "scenario": self.scenario, "subject": subject, "kind": kind.as_str(), "what": doubt.what, "remedy": doubt.remedy,
             "example": doubt.example, "seed": seed, "strict": self.counts, "allow_line": self.allow_line(),
         })
     }
@@ -97,7 +94,8 @@ pub(crate) fn paragraphs(warnings: &[ScenarioWarning<'_>], noun: &str, paint: Pa
     let mut text = String::new();
     for one @ ScenarioWarning { scenario, warning, .. } in warnings {
         let EvidenceWarning { subject, kind, seed, doubt, .. } = warning;
-        let has_run = !matches!(*kind, STALE_REGRESSION | NO_SEEDS | NO_CATCH);
+        let has_run =
+            !matches!(kind, WarningKind::StaleRegression | WarningKind::NoSeeds | WarningKind::NoCatch);
         let run = if has_run { format!(", {noun} {seed}") } else { String::new() };
         let place = paint.dim(&format!("({kind}; {scenario}{run})"));
         let _ = writeln!(text, "{}  {}: {}  {place}", paint.bad("WARNING"), paint.bold(subject), doubt.what);
@@ -145,7 +143,7 @@ pub(crate) fn table(title: &str, evidence: &Evidence, noun: &str, paint: Paint) 
     let width = longest.min(WIDEST_SUBJECT);
     let mut text = format!("  {}\n", paint.bold(title));
     for (name, subject) in rows {
-        let _ = writeln!(text, "  {name:width$}  {}", counts(name, subject));
+        let _ = writeln!(text, "  {name:width$}  {}", counts(subject));
         for (rule, RuleEvidence { checks, is_off }) in subject.rules() {
             let noun = if *is_off { "ignored check" } else { "check" };
             let _ = writeln!(text, "  {:width$}  {rule}: {}", "", count(*checks, noun));
@@ -162,18 +160,15 @@ pub(super) fn counted(evidence: &Evidence) -> impl Iterator<Item = (&String, &Su
     evidence
         .subjects()
         .iter()
-        .filter(|(name, subject)| !subject.counts().is_empty() && !name.starts_with(NOTE_SUBJECT))
+        .filter(|(_, subject)| !subject.counts().is_empty() && subject.kind() != SubjectKind::Note)
 }
 
-/// Whether a subject is a judge or a test, and not the faults or a program, which is named by its role and one word.
-pub(crate) fn is_property(subject: &str) -> bool {
-    subject != FAULTS
-        && !subject.starts_with(RULE_SUBJECT)
-        && !subject.starts_with(ROLE_SUBJECT)
-        && !matches!(Vec::from_iter(subject.split(' '))[..], ["server" | "client" | "workload", _])
+/// Whether a subject is a judge or a test, and not the faults or a program.
+pub(super) fn is_property(subject: &SubjectEvidence) -> bool {
+    subject.kind() == SubjectKind::Property
 }
 
-pub(super) fn counts(name: &str, subject: &SubjectEvidence) -> String {
+pub(super) fn counts(subject: &SubjectEvidence) -> String {
     // JSON and saved campaigns keep the released labels.
     let labelled = subject.counts().iter().map(|(label, number)| {
         let label = if label == "info" { "in doubt" } else { label };
@@ -187,7 +182,9 @@ pub(super) fn counts(name: &str, subject: &SubjectEvidence) -> String {
     let text = Vec::from_iter(parts).join(", ");
     match Vec::from_iter(subject.counts().values())[..] {
         // The share is that of the last count, which is the narrowest.
-        [drawn, .., met] if name == FAULTS && *drawn > 0 => format!("{text} ({})", percent(*met, *drawn)),
+        [drawn, .., met] if subject.kind() == SubjectKind::Faults && *drawn > 0 => {
+            format!("{text} ({})", percent(*met, *drawn))
+        }
         _ => text,
     }
 }

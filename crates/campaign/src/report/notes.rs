@@ -1,11 +1,11 @@
 //! Notes: what a report mentions without any effect on its verdict, also under `--strict`.
 //!
-//! A note is a subject of the evidence with a prefix, so that it adds up over seeds and shards as all evidence does.
+//! A note is a subject of the evidence, so that it adds up over seeds and shards as all evidence does.
 
 use super::conclusion::Conclusion;
 use super::evidence::counts;
 use seedfast_harness::reporting::NOTE_SUBJECT;
-use seedfast_sim::evidence::{Evidence, SubjectEvidence};
+use seedfast_sim::evidence::{Evidence, SubjectEvidence, SubjectKind};
 use serde_json::{Value, json};
 
 struct ReportNote<'a> {
@@ -18,7 +18,7 @@ struct ReportNote<'a> {
 
 fn notes(evidence: &Evidence) -> impl Iterator<Item = ReportNote<'_>> {
     evidence.subjects().iter().filter_map(|(name, evidence)| {
-        let subject = name.strip_prefix(NOTE_SUBJECT)?;
+        let subject = name.strip_prefix(NOTE_SUBJECT).filter(|_| evidence.kind() == SubjectKind::Note)?;
         let (seed, text) = evidence.example()?;
         Some(ReportNote { subject, text, seed, evidence })
     })
@@ -28,7 +28,7 @@ fn notes(evidence: &Evidence) -> impl Iterator<Item = ReportNote<'_>> {
 pub(super) fn lines(evidence: &Evidence) -> impl Iterator<Item = String> {
     notes(evidence).map(|ReportNote { subject, text, evidence, .. }| match evidence.counts().is_empty() {
         true => format!("{subject}: {text}"),
-        false => format!("{subject} ({}): {text}", counts(subject, evidence)),
+        false => format!("{subject} ({}): {text}", counts(evidence)),
     })
 }
 

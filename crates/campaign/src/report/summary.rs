@@ -137,7 +137,7 @@ fn checked(conclusion: &Conclusion, most: usize) -> Vec<String> {
             .extend(evidence::counted(&tally.evidence).map(|(name, subject)| (name, subject, place.clone())));
         silent.extend((subjects.len() == before).then(|| (*scenario).to_owned()));
     }
-    subjects.shared_sort_by_key(|(name, ..)| !evidence::is_property(name));
+    subjects.shared_sort_by_key(|(_, subject, _)| !evidence::is_property(subject));
 
     if let Some(first) = silent.first_mut() {
         first.insert_str(0, "the invariants of ");
@@ -153,7 +153,7 @@ fn checked(conclusion: &Conclusion, most: usize) -> Vec<String> {
     }
     let mut spare = (most - rows.len()).saturating_sub(subjects.len());
     for (name, subject, place) in subjects {
-        rows.push(format!("{name}{place}: {}", evidence::counts(name, subject)));
+        rows.push(format!("{name}{place}: {}", evidence::counts(subject)));
         if let Some((_, line)) = subject.example().filter(|_| spare > 0) {
             rows.push(format!("  such as {line}"));
             spare -= 1;

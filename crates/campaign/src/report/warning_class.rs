@@ -8,15 +8,7 @@
 //!   and when `merge` has all shards.
 //! - A shard also leaves to `merge` the warnings that other shards can refute, such as `no-match` and `short-clients`.
 
-use super::canaries::NO_CATCH;
-use crate::run::known::TO_REVIEW;
-use seedfast_harness::warnings::FAULTS;
-use seedfast_sim::evidence::Evidence;
-
-/// The kind of the warning about a regression that no longer fits its scenario.
-pub(super) const STALE_REGRESSION: &str = "stale-regression";
-/// The kind of the warning about a campaign that has run nothing.
-pub(super) const NO_SEEDS: &str = "no-seeds";
+use seedfast_sim::evidence::{Evidence, SubjectKind, WarningKind};
 
 /// How far a warning depends on the seeds that happened to run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,40 +36,33 @@ pub(crate) enum Strictness {
 }
 
 impl WarningClass {
-    pub(crate) fn of(subject: &str, kind: &str) -> Self {
-        // The kinds of a user's own scene are unknown here, so the safe class applies.
-        Self::of_built_in(subject, kind).unwrap_or(Self::Observed)
-    }
-
-    fn of_built_in(subject: &str, kind: &str) -> Option<Self> {
-        Some(match kind {
-            TO_REVIEW | STALE_REGRESSION | NO_SEEDS => Self::Observed,
+    pub(crate) fn of(subject: SubjectKind, kind: &WarningKind) -> Self {
+        use WarningKind::*;
+        match kind {
+            // What the warning of a user's own scene depends on is unknown here, so the safe class applies.
+            User(_) => Self::Observed,
+            ToReview | StaleRegression | NoSeeds => Self::Observed,
             // About programs and their tests.
-            "exception" | "failed-exit" | "hidden-failure" | "missing-command" | "buffered" => Self::Observed,
-            "no-tests" | "left-out" | "second-runner" | "no-controls" => Self::Observed,
-            "stray-output" | "no-final-write" | "redirected-assertions" | "untested-volume" => Self::Observed,
+            Exception | FailedExit | HiddenFailure | MissingCommand | Buffered => Self::Observed,
+            NoTests | LeftOut | SecondRunner | NoControls => Self::Observed,
+            StrayOutput | NoFinalWrite | RedirectedAssertions | UntestedVolume => Self::Observed,
             // About judges and protocols.
-            "near-match" | "long-key" | "not-a-number" | "unread-line" | "incomplete-history" => {
-                Self::Observed
-            }
-            "no-judges" | "no-digest" | "not-administrative" | "lie-panics" => Self::Observed,
+            NearMatch | LongKey | NotANumber | UnreadLine | IncompleteHistory => Self::Observed,
+            NoJudges | NoDigest | NotAdministrative | LiePanics => Self::Observed,
             // The description rules these faults out. Under another subject, a limit has withheld those drawn so far.
-            "idle-faults" if subject == FAULTS => Self::Observed,
+            IdleFaults if subject == SubjectKind::Faults => Self::Observed,
 
-            "no-connection" | "no-requests" | "http-errors" | "failed-setup" | "no-model" => {
-                Self::Disconnected
-            }
+            NoConnection | NoRequests | HttpErrors | FailedSetup | NoModel => Self::Disconnected,
 
-            "no-match" | "no-output" | "no-comparison" | "no-steps" => Self::Unjudged,
-            "no-operations" | "empty-reads" | "unchecked" | "operations-discarded" => Self::Unjudged,
-            "short-clients" | "mostly-known" | "undecided" | "nothing-decided" => Self::Unjudged,
-            NO_CATCH | "no-checks" | "no-commits" | "no-electable" | "no-contention" => Self::Unjudged,
-            _ if kind.starts_with("no-successful-") || kind.starts_with("no-step-") => Self::Unjudged,
+            NoMatch | NoOutput | NoComparison | NoSteps => Self::Unjudged,
+            NoOperations | EmptyReads | Unchecked | OperationsDiscarded => Self::Unjudged,
+            ShortClients | MostlyKnown | Undecided | NothingDecided => Self::Unjudged,
+            NoCatch | NoChecks | NoCommits | NoElectable | NoContention => Self::Unjudged,
+            NoSuccessful(_) | NoStep(_) => Self::Unjudged,
 
-            "never-struck" | "no-holder" | "no-quiet" | "idle-faults" => Self::Unreached,
-            "no-changes" | "no-lies" | "never-succeeded" | "never-true" => Self::Unreached,
-            _ => return None,
-        })
+            NeverStruck | NoHolder | NoQuiet | IdleFaults => Self::Unreached,
+            NoChanges | NoLies | NeverSucceeded | NeverTrue => Self::Unreached,
+        }
     }
 
     /// Whether a warning of this class makes the result with this evidence doubtful.
@@ -93,7 +78,14 @@ impl WarningClass {
 
 #[cfg(test)]
 mod tests {
-    use super::WarningClass;
+    use super::*;
+
+    #[test]
+    fn the_warning_of_a_user_counts_whatever_its_name() {
+        let class = |kind| WarningClass::of(SubjectKind::Property, &kind);
+        assert!(class(WarningKind::NeverTrue) == WarningClass::Unreached);
+        assert!(class("never-true".into()) == WarningClass::Observed);
+    }
 
     #[test]
     fn every_warning_of_the_manual_has_a_class() {
@@ -105,7 +97,7 @@ mod tests {
             cells.flat_map(|cell| cell.split(", ")).map(|kind| kind.trim_matches('`')).collect();
         assert!(kinds.len() > 40, "{kinds:?}");
         for kind in kinds {
-            assert!(WarningClass::of_built_in("", kind).is_some(), "{kind}");
+            assert!(WarningKind::of_stored(kind).is_built_in(), "{kind}");
         }
     }
 }

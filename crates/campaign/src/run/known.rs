@@ -2,21 +2,18 @@
 
 use crate::base::user_error::UserError;
 use crate::run::failure_kind::{FailureKind, without_folders};
-use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning};
+use seedfast_sim::evidence::{Doubt, Evidence, EvidenceWarning, WarningKind};
 use seedfast_sim::{FailureName, FailureRule, KnownFailures, Outcome, RequestDeviation, Scenario};
 use serde::{Deserialize, Serialize};
-
-/// The kind of the doubts that are items to review. As evidence they add up over seeds and shards.
-pub const TO_REVIEW: &str = "to-review";
 
 /// What precedes the fault in the kind of an item.
 pub const ITEM_MARK: &str = "; fault: ";
 
-/// Returns the items to review, each after its kind.
+/// Returns the items to review, each after its kind. As evidence they add up over seeds and shards.
 pub fn review_items(evidence: &Evidence) -> impl Iterator<Item = (FailureKind, EvidenceWarning<'_>)> {
     evidence
         .warnings()
-        .filter(|one| one.kind == TO_REVIEW)
+        .filter(|one| *one.kind == WarningKind::ToReview)
         .map(|one| (FailureKind::named(FailureName::Unknown, one.subject), one))
 }
 
@@ -87,8 +84,9 @@ impl KnownTally {
             tally.seeds = 1;
             // The failure ended the run, so a judge that had no work yet is no reason for a doubt.
             let raised = evidence.clone();
-            evidence.allow(|subject, kind| {
-                kind != TO_REVIEW && raised.warnings().any(|one| one.subject == subject && one.kind == kind)
+            evidence.allow(|subject, _, kind| {
+                *kind != WarningKind::ToReview
+                    && raised.warnings().any(|one| one.subject == subject && one.kind == kind)
             });
         }
         if !tally.is_empty() && !scenario.known_failures().allows_majority {

@@ -76,6 +76,7 @@ mod excused_panics;
 pub(crate) mod inputs;
 pub(crate) mod legacy_plan;
 mod local_copies;
+pub(crate) mod old_subjects;
 pub(crate) mod origin;
 pub(crate) mod other_failures;
 pub(crate) mod rate;

@@ -3,7 +3,7 @@
 use super::LastingFault;
 use super::declared::{FaultAssumptions, leaves_one};
 use seedfast_boundary::{NodeId, PeerSet};
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_sim::{Fault, FaultDescription, Impairment, NodeOutage, Target};
 
 /// Returns the memberships that may be in effect now or later, or at least those in which the given nodes weigh most.
@@ -205,12 +205,17 @@ impl FaultBudget {
         if self.assumptions.max_down.is_some() {
             let subject = evidence.of("max_down");
             subject.count("faults injected", self.admitted).count("withheld", self.withheld);
-            subject.weigh("idle-faults", self.withheld, self.admitted.saturating_mul(u64::MAX), || {
-                Doubt::new(
-                    "it has withheld every crash",
-                    "check its limit, and that nodes finish their recovery",
-                )
-            });
+            subject.weigh(
+                WarningKind::IdleFaults,
+                self.withheld,
+                self.admitted.saturating_mul(u64::MAX),
+                || {
+                    Doubt::new(
+                        "it has withheld every crash",
+                        "check its limit, and that nodes finish their recovery",
+                    )
+                },
+            );
         }
     }
 }

@@ -5,7 +5,7 @@ use super::{
     Analysis, Anomaly, CheckSettings, ClientHistory, ClientOperation, ConsistencyModel, Datum, EntrySource,
     HistoryKind, MalformedHistory,
 };
-use seedfast_sim::evidence::{Doubt, SubjectEvidence};
+use seedfast_sim::evidence::{Doubt, SubjectEvidence, WarningKind};
 use seedfast_sim::{FailureClass, FailureName, FailureRecord, FailureRule, NamedOperation};
 
 /// A judge that checks the history against a model.
@@ -120,7 +120,7 @@ fn record(history: &ClientHistory, anomaly: &Anomaly, judge: &ModelJudge, what: 
 /// Expects that some operation succeeds, and returns whether one did.
 pub fn expect_results(history: &ClientHistory, evidence: &mut SubjectEvidence) -> bool {
     let has_results = history.operations().iter().any(ClientOperation::is_ok);
-    evidence.expect("no-operations", has_results, || match history.operations().first() {
+    evidence.expect(WarningKind::NoOperations, has_results, || match history.operations().first() {
         None => Doubt::new(
             "no operation was recorded",
             "check that the clients print `[history]` lines, and that `in` names them",
@@ -138,7 +138,7 @@ pub fn expect_results(history: &ClientHistory, evidence: &mut SubjectEvidence) -
 
 /// Expects operations that could have contradicted each other.
 fn expect_substance(history: &ClientHistory, analysis: &Analysis, evidence: &mut SubjectEvidence) {
-    evidence.expect("unchecked", analysis.unchecked.is_none(), || {
+    evidence.expect(WarningKind::Unchecked, analysis.unchecked.is_none(), || {
         let why = analysis.unchecked.as_deref().unwrap_or_default();
         let (what, remedy) = why.split_once(": ").unwrap_or((why, "let the clients read what they write"));
         Doubt::new(what, remedy)
@@ -148,7 +148,7 @@ fn expect_substance(history: &ClientHistory, analysis: &Analysis, evidence: &mut
     let mut reads = history.operations().iter().filter(is_read).peekable();
     if analysis.unchecked.is_none() && reads.peek().is_some() {
         let has_values = reads.any(|read| !read.result.is_null() && read.result.as_list() != Some(&[]));
-        evidence.expect("empty-reads", has_values, || {
+        evidence.expect(WarningKind::EmptyReads, has_values, || {
             Doubt::new("every read was empty", "check that the clients read the keys that they write")
         });
     }

@@ -4,7 +4,7 @@ use super::run::RuleState;
 use super::selector::LineMatcher;
 use super::{LineRule, LineSelector, LogLine, LogRule};
 use seedfast_sim::KernelNotice;
-use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence, WarningKind};
 
 /// Parts of a marker that is meant for the simulator's own lines.
 const NOTICE_SIGNS: [&str; 3] = ["seedfast", "exited with", "killed by"];
@@ -32,7 +32,7 @@ pub(super) fn report(
         let markers = state.markers.lock();
         if markers.len() > 1 {
             let absent = markers.iter().find(|(_, is_found)| !is_found).map(|(marker, _)| marker.as_str());
-            evidence.expect("no-match", absent.is_none(), || {
+            evidence.expect(WarningKind::NoMatch, absent.is_none(), || {
                 Doubt::new(format!("its marker {:?} matched no line", absent.unwrap_or_default()), COMPARE)
             });
         }
@@ -43,36 +43,47 @@ pub(super) fn report(
         return report_never(selector, lines, origin, evidence);
     }
     evidence.count("lines matched", state.matched);
-    evidence.expect("no-match", state.matched > 0, || no_match(selector, lines));
+    evidence.expect(WarningKind::NoMatch, state.matched > 0, || no_match(selector, lines));
     if let LineRule::Recovers(..) = **rule {
-        evidence.count("recoveries", state.recoveries).expect("no-quiet", state.recoveries > 0, || {
-            Doubt::new(
-                "no quiet stretch between faults was long enough for it",
-                "raise `faults_for`, or lower `within`",
-            )
-        });
+        evidence.count("recoveries", state.recoveries).expect(
+            WarningKind::NoQuiet,
+            state.recoveries > 0,
+            || {
+                Doubt::new(
+                    "no quiet stretch between faults was long enough for it",
+                    "raise `faults_for`, or lower `within`",
+                )
+            },
+        );
     }
     if let Some(line) = state.without_number {
         let doubt = Doubt::new(
             "skipped a line that has no number",
             "select the number with a `pattern` or a `field`",
         );
-        evidence.warn("not-a-number", doubt.with_example(&lines[line].text));
+        evidence.warn(WarningKind::NotANumber, doubt.with_example(&lines[line].text));
     } else if let Some(line) = overlong_key(rule, state) {
         let what = "its key includes a time or further fields, so that equal keys look different";
         let doubt = Doubt::new(what, "select the key with a `pattern` or a `field`");
-        evidence.warn("long-key", doubt.with_example(&lines[line].text));
+        evidence.warn(WarningKind::LongKey, doubt.with_example(&lines[line].text));
     } else if let LineRule::Has(first, second) = &**rule
         && state.matched > 0
     {
         let has_compared = !state.first.values().all(|line| is_own_counterpart(first, second, &lines[*line]));
-        evidence.expect("no-comparison", has_compared, || {
+        evidence.expect(WarningKind::NoComparison, has_compared, || {
             Doubt::new("each line was its own match", "give `has` a string that the lines of `every` lack")
         });
     } else if state.matched > 0 && matches!(**rule, LineRule::Agree(_) | LineRule::NeverDecreases(_)) {
-        evidence.count("comparisons", state.compared).expect("no-comparison", state.compared > 0, || {
-            Doubt::new("never had two lines to compare", "check that a key occurs more than once in a run")
-        });
+        evidence.count("comparisons", state.compared).expect(
+            WarningKind::NoComparison,
+            state.compared > 0,
+            || {
+                Doubt::new(
+                    "never had two lines to compare",
+                    "check that a key occurs more than once in a run",
+                )
+            },
+        );
     }
 }
 
@@ -90,7 +101,7 @@ fn is_output(line: &LogLine) -> bool {
 }
 
 fn expect_output(lines: usize, origin: LineOrigin, evidence: &mut SubjectEvidence) {
-    evidence.count("lines", lines as u64).expect("no-output", lines > 0, || match origin {
+    evidence.count("lines", lines as u64).expect(WarningKind::NoOutput, lines > 0, || match origin {
         LineOrigin::Programs => Doubt::new(
             "the programs that it watches printed nothing",
             "let them log to standard output or standard error, and flush each line",
@@ -130,7 +141,7 @@ pub(super) fn report_silent(
     }
     for server in servers {
         let has_printed = lines.iter().any(|line| line.program() == *server && is_output(line));
-        evidence.of(&format!("{name}, in {server}")).expect("no-output", has_printed, || {
+        evidence.of(&format!("{name}, in {server}")).expect(WarningKind::NoOutput, has_printed, || {
             Doubt::new(
                 "this server printed nothing",
                 "let it log to standard output and flush each line, or name other programs with `in`",
@@ -153,7 +164,10 @@ fn report_never(
     // The capitals of a single word such as `ERROR` are deliberate.
     let tries_cases = marker.trim().contains(' ') || !marker.contains(char::is_uppercase);
     if let Some((remedy, line)) = watched.find_map(|line| Some((slip(selector, line, tries_cases)?, line))) {
-        evidence.warn("near-match", Doubt::new("nearly matched a line", remedy).with_example(&line.text));
+        evidence.warn(
+            WarningKind::NearMatch,
+            Doubt::new("nearly matched a line", remedy).with_example(&line.text),
+        );
     }
 }
 

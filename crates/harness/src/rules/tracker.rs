@@ -3,9 +3,8 @@
 use super::{FaultRole, FaultRule, FaultShape, RuleSurface, RuleTrigger};
 use crate::judges::doubts::COMPARE;
 use crate::judges::{LineSelector, LogLine};
-use crate::{ROLE_SUBJECT, RULE_SUBJECT};
 use seedfast_boundary::{Instant, NodeId, PeerSet};
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectKind, WarningKind};
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Cut, Fault, Nanos, ProgramFault, Schedule};
@@ -300,26 +299,25 @@ impl StrikeTracker {
     /// suffered what a fault was armed for.
     pub(crate) fn add_evidence(&self, evidence: &mut Evidence, has_met: &dyn Fn(NodeId, &Fault) -> bool) {
         for TrackedRole { name, lines, taken, .. } in &self.roles {
-            evidence.of(&format!("{ROLE_SUBJECT}{name}")).count("times taken", *taken).expect(
-                "no-holder",
-                *taken > 0,
-                || {
+            evidence
+                .of_kind(SubjectKind::Activity, &format!("role {name}"))
+                .count("times taken", *taken)
+                .expect(WarningKind::NoHolder, *taken > 0, || {
                     Doubt::new(
                         format!("no node ever held it, because none logged {}", lines.line.in_words()),
                         COMPARE,
                     )
-                },
-            );
+                });
         }
         for rule in &self.rules {
-            let subject = evidence.of(&format!("{RULE_SUBJECT}{}", rule.name));
+            let subject = evidence.of_kind(SubjectKind::Activity, &format!("rule {}", rule.name));
             for (label, number) in [("strikes", rule.strikes), ("times armed", rule.armed.len() as u64)] {
                 if number > 0 {
                     subject.count(label, number);
                 }
             }
             let has_struck = rule.strikes > 0 || rule.armed.iter().any(|(node, fault)| has_met(*node, fault));
-            subject.expect("never-struck", has_struck, || {
+            subject.expect(WarningKind::NeverStruck, has_struck, || {
                 let remedy = match (&rule.trigger, rule.precondition) {
                     _ if !rule.armed.is_empty() => {
                         "check that its targets write and sync files during the faults".to_owned()

@@ -11,7 +11,7 @@ use seedfast_campaign::{
     FINDING, FailureKind, RequestGroup, RequestTally, Trial, known_exit, mask, short_id,
 };
 use seedfast_sim::KEY_MARK;
-use seedfast_sim::evidence::Doubt;
+use seedfast_sim::evidence::{Doubt, WarningKind};
 use seedfast_sim::{
     Nanos, Outcome, RequestDeviation, RequestFault, RequestLabel, SuiteTest, TestEnding, TestExecution,
 };
@@ -115,7 +115,7 @@ impl RunComparison<'_> {
         restate(outcome);
         outcome.activity = Default::default();
         outcome.evidence.of("requests").expect(
-            "nothing-decided",
+            WarningKind::NothingDecided,
             !matches!(verdict, RequestVerdict::Review(_)),
             || {
                 Doubt::new(

@@ -4,6 +4,7 @@ use super::traffic;
 use crate::wire::sessions::{contacts_of, explain_failed_test};
 use seedfast_campaign::executor::is_overdue;
 use seedfast_campaign::{FailedStart, load_scenario_file, run, set_deadline, stretched, without_advice};
+use seedfast_sim::evidence::WarningKind;
 use seedfast_sim::{
     Fault, NoTrace, Plan, PlanKey, RunRequest, Scenario, ServerContacts, SuiteTest, TestEnding,
     TestExecution, World,
@@ -120,7 +121,7 @@ impl CalmCluster {
         let hosts = self.scenario.node_names();
         let activity = &mut outcome.activity;
         explain_failed_test(activity, &hosts);
-        let second = outcome.evidence.warnings().find(|warning| warning.kind == "second-runner");
+        let second = outcome.evidence.warnings().find(|warning| *warning.kind == WarningKind::SecondRunner);
         let passed = activity.tests.iter().filter(|test| test.ending == TestEnding::Passed);
         let mut requests = traffic::requests(&activity.conversations);
         requests.retain(|request| passed.clone().any(|test| test.time.contains(&request.at)));

@@ -22,7 +22,7 @@ use seedfast_campaign::{
     ExplorationBounds, FailureKind, PooledRun, Trial, before_deadline, executor, run_one, test_name,
 };
 use seedfast_sim::draw::Branch;
-use seedfast_sim::evidence::Doubt;
+use seedfast_sim::evidence::{Doubt, WarningKind};
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::{
     FailureName, FailureRule, Fault, Nanos, Outcome, PlanKey, RequestFault, RunActivity, Scenario, SuiteTest,
@@ -158,7 +158,7 @@ pub(crate) fn apply_controls(
                         "it failed, and --for left no time for the control runs that show whether that is a bug",
                         "run that seed alone with --seeds, or allow more time",
                     );
-                    outcome.evidence.of(&subject).warn("no-controls", doubt.with_example(sentence));
+                    outcome.evidence.of(&subject).warn(WarningKind::NoControls, doubt.with_example(sentence));
                 }
             }
             restate(outcome);

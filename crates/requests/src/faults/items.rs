@@ -4,8 +4,8 @@ use super::comparison::RunComparison;
 use super::judge::{self, RequestVerdict, ReviewReason};
 use super::symptoms::without_words;
 use seedfast_campaign::user_error::UserError;
-use seedfast_campaign::{FailureKind, ITEM_MARK, TO_REVIEW, mask, mask_data, template, test_name};
-use seedfast_sim::evidence::Doubt;
+use seedfast_campaign::{FailureKind, ITEM_MARK, mask, mask_data, template, test_name};
+use seedfast_sim::evidence::{Doubt, WarningKind};
 use seedfast_sim::{
     ErrorOrigin, FailureIdentity, FailureName, FailureRule, Outcome, RequestDeviation, RequestLabel,
     TestEnding, TestExecution,
@@ -56,7 +56,7 @@ impl ItemIdentity {
         };
         let details = mask(&self.details.join(", ")).replace(char::is_control, " ");
         let kind = format!("{}{ITEM_MARK}{details}", FailureKind::of_identity(&identity).name);
-        outcome.evidence.of(&kind).warn(TO_REVIEW, Doubt::new(mask(text), reason.advice));
+        outcome.evidence.of(&kind).warn(WarningKind::ToReview, Doubt::new(mask(text), reason.advice));
         kind
     }
 }

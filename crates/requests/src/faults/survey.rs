@@ -12,7 +12,7 @@ use seedfast_campaign::{
     RequestTally, RunPool, WorkerThreads, clipped, execute, mask, set_deadline, short_id, stretched,
     test_name, without_advice,
 };
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{
@@ -291,7 +291,9 @@ pub(super) fn warn_left_out<'a>(tests: impl Iterator<Item = &'a (String, String)
             "it is left out, because it has no verdict even without faults",
             "deselect it, or add what it needs to the cluster",
         );
-        evidence.of(&format!("test {}", mask(test))).warn("left-out", doubt.with_example(&mask(why)));
+        evidence
+            .of(&format!("test {}", mask(test)))
+            .warn(WarningKind::LeftOut, doubt.with_example(&mask(why)));
     }
 }
 
@@ -322,10 +324,13 @@ pub(super) fn add_coverage(baselines: &[BaselineRun], evidence: &mut Evidence) {
         );
         if 2 * left_out > all {
             let what = format!("{left_out} of {all} tests are skipped or left out");
-            subject.warn("left-out", Doubt::new(what, "deselect them, or add what they need to the cluster"));
+            subject.warn(
+                WarningKind::LeftOut,
+                Doubt::new(what, "deselect them, or add what they need to the cluster"),
+            );
         } else if explored.count() == 0 {
             subject.warn(
-                "no-requests",
+                WarningKind::NoRequests,
                 Doubt::new(
                     "no test sends a request over TCP",
                     "check that they use no mocks or Unix sockets",

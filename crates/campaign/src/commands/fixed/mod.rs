@@ -399,7 +399,7 @@ impl FixCheck<'_> {
 fn has_refutable_warning(evidence: &Evidence) -> bool {
     evidence
         .warnings()
-        .any(|warning| WarningClass::of(warning.subject, warning.kind) != WarningClass::Observed)
+        .any(|warning| WarningClass::of(warning.subject_kind, warning.kind) != WarningClass::Observed)
 }
 
 fn without_judge(kind: &FailureKind) -> (FixVerdict, String) {

@@ -63,7 +63,7 @@ impl FixCheck<'_> {
                     .invariant
                     .judge()
                     .is_some_and(|judge| warning.subject.starts_with(&format!("{judge}, in ")))
-                || WarningClass::of(warning.subject, warning.kind) == WarningClass::Observed
+                || WarningClass::of(warning.subject_kind, warning.kind) == WarningClass::Observed
         });
         let (verdict, reason) = match verdict {
             (FixVerdict::Fixed, _) if self.lacks_judge(kind, &evidence.examined) => without_judge(kind),

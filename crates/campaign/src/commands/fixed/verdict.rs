@@ -3,10 +3,9 @@
 use super::trials::StageCounts;
 use crate::base::fix_verdict::FixVerdict;
 use crate::base::text::{count, grouped};
-use crate::report::evidence::is_property;
 use crate::report::warning_class::WarningClass;
 use crate::store::bundle::FailureRate;
-use seedfast_sim::evidence::Evidence;
+use seedfast_sim::evidence::{Evidence, SubjectKind, WarningKind};
 
 /// Number of fresh seeds if the rate of the failure is unknown.
 const SEEDS_WITHOUT_RATE: u64 = 1_000;
@@ -92,14 +91,15 @@ impl FixEvidence {
 
     /// Returns what the judges examined in the runs that decide, and what any run has shown.
     pub(super) fn examined(&self) -> Evidence {
-        let is_observed =
-            |subject: &str, kind: &str| WarningClass::of(subject, kind) == WarningClass::Observed;
+        let is_observed = |subject: SubjectKind, kind: &WarningKind| {
+            WarningClass::of(subject, kind) == WarningClass::Observed
+        };
         // A shrunk case lacks most faults on purpose.
         let mut examined = self.shifted.examined.clone();
-        examined.allow(|subject, kind| !is_property(subject) && !is_observed(subject, kind));
+        examined.allow(|_, subject, kind| subject != SubjectKind::Property && !is_observed(subject, kind));
         for stage in [&self.bundle, &self.saved, &self.nearby] {
             let mut observed = stage.examined.clone();
-            observed.allow(|subject, kind| !is_observed(subject, kind));
+            observed.allow(|_, subject, kind| !is_observed(subject, kind));
             examined.merge(&observed);
         }
         examined.merge(&self.fresh.examined);

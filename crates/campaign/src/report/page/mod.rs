@@ -182,10 +182,9 @@ fn properties(conclusion: &Conclusion) -> String {
         };
         let before = rows.len();
         for (name, examined) in evidence::counted(&tally.evidence)
-            .filter(|(name, _)| evidence::is_property(name) && !is_broken(name))
+            .filter(|(name, examined)| evidence::is_property(examined) && !is_broken(name))
         {
-            let shown =
-                text(&evidence::counts(name, examined)) + &quoted(examined.example().map(|(_, line)| line));
+            let shown = text(&evidence::counts(examined)) + &quoted(examined.example().map(|(_, line)| line));
             rows.push(vec![subject(conclusion, name, scenario), result(name).to_owned(), shown]);
         }
         if rows.len() == before && tally.failures == 0 {
@@ -266,9 +265,9 @@ fn activity(conclusion: &Conclusion) -> String {
     let mut rows = Vec::new();
     for (scenario, tally) in &conclusion.findings.scenarios {
         for (name, examined) in
-            evidence::counted(&tally.evidence).filter(|(name, _)| !evidence::is_property(name))
+            evidence::counted(&tally.evidence).filter(|(_, examined)| !evidence::is_property(examined))
         {
-            rows.push(vec![subject(conclusion, name, scenario), text(&evidence::counts(name, examined))]);
+            rows.push(vec![subject(conclusion, name, scenario), text(&evidence::counts(examined))]);
         }
     }
     let counters = preformatted(&counters::text(conclusion, PLAIN));

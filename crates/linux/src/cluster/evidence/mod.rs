@@ -41,6 +41,7 @@ mod excused;
 mod faults;
 mod output;
 mod program;
+mod subject;
 mod unflushed;
 
 use crate::cluster::printed::PrintedHistory;
@@ -52,7 +53,7 @@ use program::ProgramWatch;
 use seedfast_campaign::duration::human;
 use seedfast_harness::judges::Judges;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectKind, WarningKind};
 use seedfast_sim::{FailureName, FailureRecord, KernelNotice, Nanos, Plan, PlanKey, Seen};
 use std::cell::RefCell;
 use std::process::Termination;
@@ -274,7 +275,7 @@ impl ClusterWatch {
         let has_listener =
             nodes().any(|(node, kernel)| !node.is_client() && kernel.network_use().has_listened);
         for (node, kernel) in nodes() {
-            let subject = evidence.of(&node.subject());
+            let subject = evidence.of_kind(node.subject_kind(), &node.subject());
             node.report(kernel.runtime_errors(), subject);
             node.report_connections(kernel.network_use(), has_listener, hosts, subject);
             if let Some(path) = kernel.spared_file().filter(|_| self.tests_volumes) {
@@ -282,7 +283,7 @@ impl ClusterWatch {
                     "power losses do not test its shared volume, which has another writer or a reader that cannot lose power",
                     "make the other mounts `read_only`; a reader must be neither spared nor a test that runs under the faults",
                 );
-                subject.warn("untested-volume", doubt.with_example(path));
+                subject.warn(WarningKind::UntestedVolume, doubt.with_example(path));
             }
             node.note_excused(kernel.runtime_errors(), evidence);
         }
@@ -301,7 +302,7 @@ impl ClusterWatch {
                     || (is_load(node) && network.last_at.is_some())
                     || (has_waiting_client && network.has_contact)
             });
-            evidence.of("clients").expect("no-requests", has_load, || {
+            evidence.of("clients").expect(WarningKind::NoRequests, has_load, || {
                 Doubt::new("none sent anything to a server", "add a client or a test that uses the servers")
             });
         }
@@ -309,9 +310,9 @@ impl ClusterWatch {
 
     fn report_faults(&self, history: &PrintedHistory, evidence: &mut Evidence) {
         let FaultTimes { drawn, window, .. } = &self.faults;
-        let subject = evidence.of(FAULTS).count("drawn", drawn.len() as u64);
+        let subject = evidence.of_kind(SubjectKind::Faults, FAULTS).count("drawn", drawn.len() as u64);
         if let Some(doubt) = &self.idle_faults {
-            subject.warn("idle-faults", doubt.clone());
+            subject.warn(WarningKind::IdleFaults, doubt.clone());
         }
         let clients = self.nodes.iter().filter(|node| node.program.role == ProgramRole::Client);
         let work = clients.filter_map(|node| node.work.as_ref());
@@ -324,7 +325,7 @@ impl ClusterWatch {
         subject.count("met a request in flight", self.faults.met_requests(history));
         // The time decides and not that share, which a few seeds with a stalled client would dominate.
         let is_short = longest < window / SHORTEST_WORK;
-        subject.weigh("short-clients", 2 * u64::from(is_short), u64::from(!is_short), || {
+        subject.weigh(WarningKind::ShortClients, 2 * u64::from(is_short), u64::from(!is_short), || {
             let [longest, window] = [longest, *window].map(|time| human(time.into()));
             Doubt::new(
                 format!("few occurred while a client was running, because the clients were done after {longest} of the {window} of faults"),

@@ -9,7 +9,7 @@ use crate::platform::ProgramMain;
 use seedfast_campaign::{add_note, panic_kind, without_folders};
 use seedfast_languages::suites::results::RunnerResults;
 use seedfast_languages::{PrintedError, RuntimeErrors};
-use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence, WarningKind};
 use seedfast_sim::{FailureName, FailureRecord, FailureRule, KernelNotice, KillCause, Nanos, QuotedLine};
 use std::ops::Range;
 
@@ -29,7 +29,7 @@ const SUCCESS: KernelNotice<'_> = KernelNotice::Exited(0);
 pub(super) struct WatchedProgram {
     pub(super) name: &'static str,
     pub(super) role: ProgramRole,
-    is_adapter: bool,
+    pub(super) is_adapter: bool,
     /// Whether it is a suite, whose driver judges its output and its end.
     pub(super) is_suite: bool,
     pub(super) runs_once: bool,
@@ -159,18 +159,6 @@ impl ProgramWatch {
 
     pub(super) fn is_client(&self) -> bool {
         matches!(self.program.role, ProgramRole::Client | ProgramRole::AfterHeal)
-    }
-
-    pub(super) fn subject(&self) -> String {
-        let role = match self.program.role {
-            ProgramRole::Server | ProgramRole::OneShot => "server ",
-            _ if !self.is_client() => "",
-            _ if self.program.is_suite => "suite ",
-            _ if self.program.runs_once => "test ",
-            _ if self.program.is_adapter => "workload ",
-            _ => "client ",
-        };
-        [role, self.program.name].concat()
     }
 
     pub(super) fn line(&mut self, at: Nanos, line: &str) {
@@ -405,13 +393,13 @@ impl ProgramWatch {
             // A fault may explain a failure in some seeds, and another instance's success must not cancel any other.
             let sound = if result.is_ok() { 1 << 32 } else { 0 };
             let doubtful = if self.failures.is_setup_broken { u64::MAX } else { 1 };
-            to.weigh("failed-setup", doubtful, sound, || {
+            to.weigh(WarningKind::FailedSetup, doubtful, sound, || {
                 Doubt::new("its setup never succeeded", "correct the setup; the program starts without it")
                     .with_example(result.as_ref().err().map_or("", String::as_str))
             });
         }
         if self.is_client() && !self.program.runs_once && self.http.successes + self.http.errors > 0 {
-            to.expect("http-errors", self.http.successes > 0, || {
+            to.expect(WarningKind::HttpErrors, self.http.successes > 0, || {
                 Doubt::new(
                     "every response of HTTP was an error",
                     "check the path, the method and the server's log",
@@ -438,7 +426,7 @@ impl ProgramWatch {
     }
 
     fn report_failures(&self, errors: &RuntimeErrors, to: &mut SubjectEvidence) {
-        let mut warn = |kind, example: Option<&String>, what: &str, remedy: &str| {
+        let mut warn = |kind: WarningKind, example: Option<&String>, what: &str, remedy: &str| {
             if let Some(example) = example {
                 to.warn(kind, Doubt::new(what, remedy).with_example(example));
             }
@@ -452,9 +440,14 @@ impl ProgramWatch {
             Some(_) => "an uncaught exception ended a process",
             None => "printed an exception that points to a mistake",
         };
-        warn("exception", exception, what, "correct or handle it; a judge `never` makes it a violation");
         warn(
-            "failed-exit",
+            WarningKind::Exception,
+            exception,
+            what,
+            "correct or handle it; a judge `never` makes it a violation",
+        );
+        warn(
+            WarningKind::FailedExit,
             self.failures
                 .unexplained
                 .as_ref()
@@ -469,25 +462,25 @@ impl ProgramWatch {
             },
         );
         warn(
-            "hidden-failure",
+            WarningKind::HiddenFailure,
             self.runner.failure.as_ref(),
             "a test failed, but the program succeeded in the end",
             "run it as a test that ends with the status of its runner, without a pipe or a later command",
         );
         warn(
-            "no-tests",
+            WarningKind::NoTests,
             self.runner.summary.as_ref().filter(|_| self.runner.ran_nothing()),
             "its runner ran no test",
             "add the tests to its files, and check the runner's filter",
         );
         warn(
-            "missing-command",
+            WarningKind::MissingCommand,
             self.printed.missing.as_ref(),
             "a command was not found",
             "install it, or add it to `files`, `machine_paths` or `PATH`",
         );
         warn(
-            "buffered",
+            WarningKind::Buffered,
             self.printed.unflushed.as_ref(),
             "a line for the judges stayed in its buffer, so that none has read it",
             "flush each line: `stdbuf -oL` for C, `$| = 1` in Perl, `$stdout.sync = true` in Ruby",

@@ -9,7 +9,7 @@
 
 use crate::cluster::Cluster;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, ClusterProgress, antithesis};
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_sim::{FailureName, FailureRecord};
 use std::collections::BTreeSet;
 
@@ -71,16 +71,16 @@ impl AssertionJudge {
                 format!("{program} has its own {variable}, and assertions that go there are not judged"),
                 "remove the variable from its `env`",
             );
-            evidence.of(SUBJECT).warn("redirected-assertions", doubt);
+            evidence.of(SUBJECT).warn(WarningKind::RedirectedAssertions, doubt);
         }
         if let Some(line) = &self.unread {
             let remedy =
                 "write each as one line of JSON with `assert_type`, `message`, `hit` and `condition`";
             let doubt = Doubt::new("an assertion could not be read, or the SDK reported an error", remedy);
-            evidence.of(SUBJECT).warn("unread-line", doubt.with_example(line));
+            evidence.of(SUBJECT).warn(WarningKind::UnreadLine, doubt.with_example(line));
         }
         for message in progress.findings.declared.borrow().iter() {
-            evidence.of(message).expect("never-true", self.were_true.contains(message), || {
+            evidence.of(message).expect(WarningKind::NeverTrue, self.were_true.contains(message), || {
                 Doubt::new(
                     "this assertion was true in no seed",
                     "run more seeds, or extend the workload so that it is reached",

@@ -10,7 +10,7 @@ use crate::kernel::ProgramRole;
 use crate::platform::ProgramMain;
 use seedfast_harness::checkers::Datum;
 use seedfast_sim::Seen;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use std::fmt::Write;
 use std::process::Termination;
 
@@ -82,7 +82,7 @@ impl RunTranscript {
     pub(crate) fn evidence(&self, evidence: &mut Evidence) {
         let given = if self.is_delivered { self.printed } else { 0 };
         for (name, _) in self.nodes.iter().filter(|(_, role)| *role == ProgramRole::Judge) {
-            evidence.of(name).count("lines given", given).expect("no-output", given > 0, || {
+            evidence.of(name).count("lines given", given).expect(WarningKind::NoOutput, given > 0, || {
                 let remedy = "let the programs log to standard output or standard error, and flush each line";
                 Doubt::new("was given no line of a program", remedy)
             });

@@ -25,7 +25,7 @@ fn verdict(model: &str, form: &str, entries: &str) -> String {
     }
     let mut evidence = Evidence::default();
     history.evidence(&mut evidence);
-    Vec::from_iter(evidence.warnings().map(|warning| warning.kind)).join(" ")
+    Vec::from_iter(evidence.warnings().map(|warning| warning.kind.as_str())).join(" ")
 }
 
 const PLAIN: &str = "[history] @";

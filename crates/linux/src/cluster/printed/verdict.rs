@@ -8,7 +8,7 @@ use seedfast_harness::checkers::{
 };
 use seedfast_harness::judges::quoted;
 use seedfast_harness::{check_history, expect_results};
-use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence, WarningKind};
 use seedfast_sim::{BTreeMap, FailureName, FailureRecord, QuotedLine};
 
 /// The invariant that a malformed history violates, and the subject of a history without a named judge.
@@ -49,7 +49,7 @@ impl PrintedHistory {
             "is illegal as far as its lines were understood",
             "correct the lines, and run it again",
         );
-        evidence.warn("incomplete-history", doubt.with_example(&failures[0].what));
+        evidence.warn(WarningKind::IncompleteHistory, doubt.with_example(&failures[0].what));
         let plain = self.assemble(&|line| is_unjudged(line) && is_plain(line));
         self.check_by_kind(&plain, &mut SubjectEvidence::default())
     }
@@ -75,7 +75,7 @@ impl PrintedHistory {
             expect_results(history, evidence);
             return Ok(());
         }
-        evidence.expect("no-model", kind.is_some(), || {
+        evidence.expect(WarningKind::NoModel, kind.is_some(), || {
             Doubt::new("its operations do not show which model applies", "add a judge with a `model`")
         });
         let Some(model) = kind.map(HistoryKind::default_model) else { return Ok(()) };
@@ -106,7 +106,7 @@ impl PrintedHistory {
                 why,
             );
             evidence.count("unread lines", assembled.unread.len() as u64);
-            evidence.warn("unread-line", doubt.with_example(&line.text));
+            evidence.warn(WarningKind::UnreadLine, doubt.with_example(&line.text));
         }
         Ok(())
     }

@@ -18,7 +18,7 @@ use crate::platform::ProgramMain;
 use seedfast_harness::RuleSurface;
 use seedfast_harness::rules::FaultRule;
 use seedfast_harness::sampler::{Draws, SECOND};
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
 use seedfast_sim::{Nanos, Plan, Timed};
@@ -280,6 +280,8 @@ pub(crate) fn evidence(progress: &ClusterProgress, evidence: &mut Evidence) {
         if let Some(failure) = &tally.failure {
             subject.count("failures", tally.failures).quote(failure);
         }
-        subject.expect("never-succeeded", tally.successes > 0, || Doubt::new("it never succeeded", remedy));
+        subject.expect(WarningKind::NeverSucceeded, tally.successes > 0, || {
+            Doubt::new("it never succeeded", remedy)
+        });
     }
 }

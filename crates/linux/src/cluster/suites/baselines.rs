@@ -15,7 +15,7 @@ use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_harness::sampler::{Draw, Draws, MICRO};
 use seedfast_languages::suites::is_go_suite;
 use seedfast_requests::explain_failed_test;
-use seedfast_sim::evidence::Doubt;
+use seedfast_sim::evidence::{Doubt, WarningKind};
 use seedfast_sim::scope::{DeviationKind, ExplorationScope};
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{
@@ -317,14 +317,21 @@ impl Cluster {
             outcome
                 .evidence
                 .of(&format!("suite {}", other.test.suite))
-                .warn("second-runner", doubt.with_example(&other.test.name));
+                .warn(WarningKind::SecondRunner, doubt.with_example(&other.test.name));
         }
         let needs_requests = request.plan.has(&PlanKey::DrawnTests) && !self.faults.families.is_empty();
         for test in selected.iter().filter(|test| needs_requests && known.contains_key(&only(test))) {
             let has_traffic = locked(&self.baselines.with_traffic).contains(test);
-            outcome.evidence.of(&format!("suite {}", test.suite)).expect("no-requests", has_traffic, || {
-                Doubt::new("no test sends a request over TCP", "check that they use no mocks or Unix sockets")
-            });
+            outcome.evidence.of(&format!("suite {}", test.suite)).expect(
+                WarningKind::NoRequests,
+                has_traffic,
+                || {
+                    Doubt::new(
+                        "no test sends a request over TCP",
+                        "check that they use no mocks or Unix sockets",
+                    )
+                },
+            );
         }
         // An exploration reports these tests as failures.
         for test in left_out_by(request.plan).filter(|_| request.plan.has(&PlanKey::DrawnTests)) {
@@ -338,7 +345,7 @@ impl Cluster {
                 Some(execution) => doubt.with_example(&ending_clause(execution)),
                 None => doubt,
             };
-            outcome.evidence.of(&format!("test {}", test.name)).warn("left-out", doubt);
+            outcome.evidence.of(&format!("test {}", test.name)).warn(WarningKind::LeftOut, doubt);
         }
         self.warnings.apply(&mut outcome.evidence);
         Ok(())

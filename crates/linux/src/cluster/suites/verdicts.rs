@@ -5,7 +5,7 @@
 use super::driver::SuiteDriver;
 use crate::kernel::ClusterProgress;
 use seedfast_languages::PrintedError;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_sim::{
     ErrorOrigin, FailureClass, FailureName, FailureRecord, FailureRule, TestEnding, TestExecution,
 };
@@ -173,7 +173,7 @@ impl SuiteDriver {
                 }
                 _ => false,
             };
-            subject.weigh("undecided", DECIDED_RATIO * u64::from(is_undecided), u64::from(!is_undecided), || {
+            subject.weigh(WarningKind::Undecided, DECIDED_RATIO * u64::from(is_undecided), u64::from(!is_undecided), || {
                 Doubt::new(
                     "over a fifth of its runs have no verdict, because tests poll, time out or skip themselves after a fault",
                     "let them pause between attempts, or raise their timeouts",

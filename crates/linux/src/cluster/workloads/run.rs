@@ -3,7 +3,7 @@
 use seedfast_harness::WorkloadSource;
 use seedfast_harness::workloads::ReadyWorkload;
 use seedfast_sim::Nanos;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectKind, WarningKind};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct WorkloadRun {
@@ -45,7 +45,7 @@ impl WorkloadRun {
 
     pub(super) fn evidence(&self, evidence: &mut Evidence) {
         let tally = &self.tally;
-        let subject = evidence.of(&self.subject());
+        let subject = evidence.of_kind(SubjectKind::Activity, &self.subject());
         subject.count("operations", tally.invoked).count("timeouts", tally.timeouts);
         subject.count("complete final reads", (self.finished == self.clients).into());
         let excused = self.source.ending.excused().count() as u64;
@@ -57,9 +57,9 @@ impl WorkloadRun {
                 "an adapter that had written could not write after the faults, which is right only if its server was demoted",
                 "let the adapter find the primary, or raise `operations` if every server accepts writes",
             );
-            subject.warn("no-final-write", doubt);
+            subject.warn(WarningKind::NoFinalWrite, doubt);
         }
-        subject.weigh("operations-discarded", tally.discarded, tally.invoked, || {
+        subject.weigh(WarningKind::OperationsDiscarded, tally.discarded, tally.invoked, || {
             Doubt::new(
                 "most operations were not invoked in time",
                 "lower `operations`, or raise `faults_for`",
@@ -70,10 +70,10 @@ impl WorkloadRun {
                 "the adapter printed a line that is no result",
                 "print each result as one line of JSON with a \"type\", and all else to standard error",
             );
-            subject.warn("stray-output", doubt.with_example(line));
+            subject.warn(WarningKind::StrayOutput, doubt.with_example(line));
         }
         for (f, (successes, failure)) in &tally.functions {
-            subject.expect(&format!("no-successful-{f}"), *successes > 0, || {
+            subject.expect(WarningKind::no_successful(f), *successes > 0, || {
                 Doubt::new(format!("no `{f}` succeeded"), "correct that operation in the adapter")
                     .with_example(failure.as_deref().unwrap_or_default())
             });

@@ -4,7 +4,7 @@ use super::cluster_state::ClusterState;
 use super::judges::StateJudge;
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_sim::BTreeMap;
-use seedfast_sim::evidence::{Doubt, SubjectEvidence};
+use seedfast_sim::evidence::{Doubt, SubjectEvidence, WarningKind};
 use seedfast_typed::TypedProcess;
 use std::fmt::Debug;
 
@@ -175,7 +175,7 @@ impl<N: ReplicatedLog> StateJudge for CommitHistory<N> {
     }
 
     fn evidence(&self, evidence: &mut SubjectEvidence) {
-        evidence.count("commits", self.highest).expect("no-commits", self.highest > 0, || {
+        evidence.count("commits", self.highest).expect(WarningKind::NoCommits, self.highest > 0, || {
             Doubt::new("it has seen no commit", "check `commit_index`, and that the nodes get requests")
         });
     }
@@ -212,7 +212,7 @@ impl<N: ReplicatedLog> StateJudge for ElectableJudge<N> {
     fn evidence(&self, evidence: &mut SubjectEvidence) {
         self.history.evidence(evidence);
         if self.history.highest > 0 {
-            evidence.expect("no-electable", self.has_seen_electable, || {
+            evidence.expect(WarningKind::NoElectable, self.has_seen_electable, || {
                 Doubt::new("no node was ever electable", "check that its function is true of a leader")
             });
         }

@@ -4,7 +4,7 @@ use super::cluster_state::ClusterState;
 use super::nodes::{NodePhase, RunningNodes};
 use seedfast_boundary::{NodeId, PeerSet};
 use seedfast_harness::reporting::add_note;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_sim::{FailureName, FailureRecord};
 
 const DIGESTS: &str = FailureName::Digests.as_str();
@@ -112,7 +112,7 @@ impl DigestJudge {
                 ),
                 "replay the seed, and check that the node finishes its recovery",
             );
-            evidence.of(DIGESTS).warn("no-digest", doubt);
+            evidence.of(DIGESTS).warn(WarningKind::NoDigest, doubt);
         }
     }
 }

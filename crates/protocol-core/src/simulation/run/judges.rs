@@ -6,7 +6,7 @@ use super::steps::SpecificationSet;
 use super::upgrade::{ForeignEvent, RunBuilds};
 use seedfast_boundary::{Instant, NodeId, Now, PeerSet};
 use seedfast_harness::reporting::add_note;
-use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence, WarningKind};
 use seedfast_sim::{FailureName, FailureRecord};
 use seedfast_typed::{TypedProcess, decode};
 use serde::de::DeserializeOwned;
@@ -344,9 +344,11 @@ impl RunningJudge {
                 "it sees only the new nodes; `state_digest` can cover both builds",
             );
         }
-        evidence.of(self.name).count("checks", self.checks).expect("no-match", self.checks > 0, || {
-            Doubt::new("it has read no node and no event", "check the type that it asks for")
-        });
+        evidence.of(self.name).count("checks", self.checks).expect(
+            WarningKind::NoMatch,
+            self.checks > 0,
+            || Doubt::new("it has read no node and no event", "check the type that it asks for"),
+        );
         self.judge.evidence(evidence.of(self.name));
     }
 }

@@ -25,7 +25,7 @@ use seedfast_boundary::{
 };
 use seedfast_harness::reporting::TimeScale;
 use seedfast_harness::{FaultBudget, ProcessObserver};
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, FailureRecord, Formatted, Nanos, NodeStarts, NodeTraffic,
@@ -324,7 +324,7 @@ impl Scene for ProtocolScene {
             };
             evidence
                 .of("judges")
-                .expect("no-judges", self.digests.has_compared(), || Doubt::new(what, remedy));
+                .expect(WarningKind::NoJudges, self.digests.has_compared(), || Doubt::new(what, remedy));
         }
         self.digests.evidence(evidence);
         self.branches.iter().for_each(|branches| branches.evidence(evidence));

@@ -3,7 +3,7 @@
 use crate::specification::{BrokenRule, RuleChecker, RuleTally, Specification, StepOrigin};
 use seedfast_boundary::{NodeId, Output};
 use seedfast_harness::reporting::add_note;
-use seedfast_sim::evidence::{Doubt, Evidence, RuleEvidence};
+use seedfast_sim::evidence::{Doubt, Evidence, RuleEvidence, WarningKind};
 use seedfast_sim::{BTreeSet, FailureName, FailureRecord, FailureRule};
 use seedfast_typed::{STEP, decode_step, split_step, step_type_name, step_variants, variant_of_step};
 
@@ -95,14 +95,18 @@ impl StatedSpecification {
         if self.steps == 0 {
             return;
         }
-        subject.expect("no-checks", self.rules.iter().any(|rule| rule.is_on && rule.checks > 0), || {
-            Doubt::new(
-                "no rule that is turned on has checked a step",
-                "call `require` for the steps that the nodes report, and check that the run has requests",
-            )
-        });
+        subject.expect(
+            WarningKind::NoChecks,
+            self.rules.iter().any(|rule| rule.is_on && rule.checks > 0),
+            || {
+                Doubt::new(
+                    "no rule that is turned on has checked a step",
+                    "call `require` for the steps that the nodes report, and check that the run has requests",
+                )
+            },
+        );
         for variant in self.required {
-            subject.expect(&format!("no-step-{variant}"), self.has_seen(variant), || {
+            subject.expect(WarningKind::no_step(variant), self.has_seen(variant), || {
                 let remedy = format!("report it, as {} describes", self.page.unwrap_or("the specification"));
                 Doubt::new(format!("no node has reported `{variant}`, which its rules need"), remedy)
             });
@@ -265,7 +269,7 @@ impl SpecificationSet {
                 add_note(evidence, &format!("`{name}`"), &text).count("seeds", 1);
                 continue;
             }
-            evidence.of(name).count("steps", *steps).expect("no-steps", *steps > 0, || {
+            evidence.of(name).count("steps", *steps).expect(WarningKind::NoSteps, *steps > 0, || {
                 let remedy = match &self.other_type {
                     Some(other) => format!("it takes a `{step_type}`, but the nodes report a `{other}`"),
                     None => format!(

@@ -19,7 +19,7 @@ use record::SUBJECT;
 use seedfast_boundary::random::Random;
 use seedfast_boundary::{BufferMut, NodeId, PeerSet};
 use seedfast_harness::reporting::add_note;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_typed::{TypedProcess, decode, decode_start, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -136,7 +136,7 @@ impl RunningNodes {
             has_lied |= node.record.lies > 0;
         });
         if is_searched {
-            evidence.of(SUBJECT).expect("no-lies", has_lied, || {
+            evidence.of(SUBJECT).expect(WarningKind::NoLies, has_lied, || {
                 let remedy = "check that its limit allows a node, and that its function changes messages";
                 Doubt::new("no node has sent a lie", remedy)
             });

@@ -3,7 +3,7 @@
 use seedfast_boundary::{NodeId, PeerSet, one_line};
 use seedfast_harness::reporting::clipped;
 use seedfast_sim::LieVerb;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_worker::panics::quietly;
 use std::collections::VecDeque;
 
@@ -92,7 +92,7 @@ impl LieRecord {
                 "its function has panicked, so the node sent the truth",
                 "let it accept any message",
             );
-            subject.warn("lie-panics", doubt.with_example(panic));
+            subject.warn(WarningKind::LiePanics, doubt.with_example(panic));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::client::OperatorClient;
 use seedfast_sim::BTreeMap;
-use seedfast_sim::evidence::{Doubt, Evidence};
+use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 
 const OPERATOR: &str = "operator";
 const LOST_DISKS: &str = "lost disks";
@@ -40,7 +40,7 @@ impl OperatorTally {
             count(OPERATOR, "refused", counts.refused);
         }
         if self.losses + self.withheld_losses > 0 {
-            evidence.of(LOST_DISKS).expect("idle-faults", self.losses > 0, || {
+            evidence.of(LOST_DISKS).expect(WarningKind::IdleFaults, self.losses > 0, || {
                 Doubt::new(
                     "the limits have allowed no loss of a disk",
                     "check `sizes`, `tolerates` and `max_down`",
@@ -48,18 +48,29 @@ impl OperatorTally {
             });
         }
         if let Some(client) = client.filter(|client| client.spec.actions().next().is_some()) {
-            evidence.of(OPERATOR).expect("no-operations", client.counts.completed_actions > 0, || {
-                Doubt::new("no action has completed", "check that nodes respond to them, and `disposition`")
-            });
+            evidence.of(OPERATOR).expect(
+                WarningKind::NoOperations,
+                client.counts.completed_actions > 0,
+                || {
+                    Doubt::new(
+                        "no action has completed",
+                        "check that nodes respond to them, and `disposition`",
+                    )
+                },
+            );
         }
         if let Some(changes) = changes {
-            evidence.of("members").count("changes", changes).expect("no-changes", changes > 0, || {
-                let remedy = match client.is_some_and(|client| client.spec.changes_members()) {
-                    true => "check that nodes accept the operator's requests, and call `cx.set_members`",
-                    false => "add `Operator::members`, or check that nodes call `cx.set_members`",
-                };
-                Doubt::new("no change of members has ever completed", remedy)
-            });
+            evidence.of("members").count("changes", changes).expect(
+                WarningKind::NoChanges,
+                changes > 0,
+                || {
+                    let remedy = match client.is_some_and(|client| client.spec.changes_members()) {
+                        true => "check that nodes accept the operator's requests, and call `cx.set_members`",
+                        false => "add `Operator::members`, or check that nodes call `cx.set_members`",
+                    };
+                    Doubt::new("no change of members has ever completed", remedy)
+                },
+            );
         }
     }
 }
@@ -71,6 +82,6 @@ pub(super) fn warn_of_ordinary_request(client: &OperatorClient, evidence: &mut E
             "any password may send one of its requests",
             "return true for it from `TypedService::is_administrative`",
         );
-        evidence.of(OPERATOR).warn("not-administrative", doubt.with_example(request));
+        evidence.of(OPERATOR).warn(WarningKind::NotAdministrative, doubt.with_example(request));
     }
 }

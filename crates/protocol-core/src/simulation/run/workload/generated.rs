@@ -11,7 +11,7 @@ use seedfast_harness::UniqueValues;
 use seedfast_harness::checkers::{CompletionType, Datum};
 use seedfast_harness::sampler::Draw;
 use seedfast_harness::workloads::{ReadyWorkload, WorkloadKind};
-use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence};
+use seedfast_sim::evidence::{Doubt, Evidence, SubjectEvidence, WarningKind};
 use seedfast_sim::{BTreeMap, FailureName, FailureRecord, NamedOperation, Nanos};
 use std::collections::VecDeque;
 use std::fmt::{self, Debug};
@@ -297,9 +297,11 @@ impl<Q: Clone + Debug, R: Clone + Debug> RequestSource<Q, R> for GeneratedSource
         for operation in log.history.operations() {
             subject.count(operation.outcome.name(), 1);
         }
-        subject.expect("no-operations", self.calls.iter().any(|call| call.response.is_some()), || {
-            Doubt::new("no request completed", "check the generator and `disposition`")
-        });
+        subject.expect(
+            WarningKind::NoOperations,
+            self.calls.iter().any(|call| call.response.is_some()),
+            || Doubt::new("no request completed", "check the generator and `disposition`"),
+        );
         self.check.as_ref().map(|check| check(&self.calls, log, subject)).unwrap_or_default()
     }
 }
@@ -332,12 +334,17 @@ fn check<M: ReferenceModel>(
         of_key.windows(2).any(|pair| is_alone || pair[0].client != pair[1].client)
     };
     let has_met = by_key.values().any(is_shared);
-    evidence.weigh("no-contention", (!has_met).into(), SEEDS_PER_MEETING * u64::from(has_met), || {
-        Doubt::new(
-            "the clients hardly ever met at a key, so none could see what another wrote",
-            "draw the keys from a few, as with `draw.random.below(3)`",
-        )
-    });
+    evidence.weigh(
+        WarningKind::NoContention,
+        (!has_met).into(),
+        SEEDS_PER_MEETING * u64::from(has_met),
+        || {
+            Doubt::new(
+                "the clients hardly ever met at a key, so none could see what another wrote",
+                "draw the keys from a few, as with `draw.random.below(3)`",
+            )
+        },
+    );
     let mut undecided = None;
     for of_key in by_key.values() {
         let SearchResult::Stuck { mut state, last_change, call, is_exhaustive } = linearize(initial, of_key)
