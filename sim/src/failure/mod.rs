@@ -113,7 +113,8 @@ pub struct FailureRecord {
     pub identity: FailureIdentity,
     /// What an explanation has to look for.
     pub class: FailureClass,
-    /// The description for readers, as in [`Violation::what`]. Nothing is derived from it.
+    /// The description for readers, as in [`Violation::what`]. No kind or verdict depends on it, but the timeline of
+    /// a protocol prefers the rows that share its words.
     pub what: String,
     /// An end of the description that is no part of the trace, such as a place that depends on debug information. The
     /// world moves it to `what` when the run ends.
@@ -122,6 +123,8 @@ pub struct FailureRecord {
     pub headline: Option<String>,
     /// The node at which it showed.
     pub node: Option<u8>,
+    /// The client whose response, or lack of one, revealed it.
+    pub client: Option<u8>,
     /// The other nodes that the engine names in `what`.
     pub named_nodes: Vec<u8>,
     /// The part of `what` that a judge, a workload or a panic has worded. A timeline prefers the rows that share its

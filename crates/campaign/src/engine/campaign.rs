@@ -83,7 +83,11 @@ impl Signature {
         self.examples.extend(other.examples);
         self.examples.shared_sort_by_key(|failure| failure.seed);
         self.examples.truncate(EXAMPLES);
-        if (other.quickest.event, other.quickest.seed) < (self.quickest.event, self.quickest.seed) {
+        // The exit code follows from the quickest, and a user's judge may have the same name as nondeterminism.
+        let rank = |failure: &FailedSeed| {
+            (failure.invariant != FailureName::Nondeterminism, failure.event, failure.seed)
+        };
+        if rank(&other.quickest) < rank(&self.quickest) {
             self.quickest = other.quickest;
         }
     }

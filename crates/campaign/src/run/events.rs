@@ -410,6 +410,9 @@ mod tests {
         assert_eq!(verdict("I1", "two values in slot 3"), Origin::Judge);
         assert_eq!(verdict("panic", "n2: out of bounds"), Origin::Process);
         assert_eq!(verdict("I7", "n2: contract I7 (ensures): a promise regressed"), Origin::Process);
+        assert_eq!(verdict("panic", "n2, in the old build: out of bounds"), Origin::Process);
+        assert_eq!(verdict("panic", "the scene: out of bounds"), Origin::Process);
+        assert_eq!(verdict("one", "n2: contract one vote (ensures): it has two"), Origin::Process);
         assert_eq!(verdict("storage", "after a turn of n2, it is full"), Origin::Judge);
         assert_eq!(verdict("owned", "after a turn of n2, order 3: contract 17 has no owner"), Origin::Judge);
     }

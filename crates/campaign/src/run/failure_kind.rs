@@ -124,6 +124,12 @@ impl FailureKind {
         FailureKind { is_unmarked: true, ..self }
     }
 
+    /// Returns the name under which its check may report what it has examined.
+    pub(crate) fn judge(&self) -> Option<&str> {
+        // A name of the engine may also be that of a user's judge.
+        if self.is_unmarked { Some(self.invariant.as_str()) } else { self.invariant.judge() }
+    }
+
     /// Whether it is a failure of this check.
     pub(crate) fn is_of(&self, invariant: &FailureName) -> bool {
         self.invariant.as_str() == invariant.as_str() && self.has_author_of(invariant)
@@ -244,7 +250,10 @@ mod tests {
         let kind = FailureKind::of_identity(&ours.identity);
         assert_eq!(kind.name, FailureKind::of_identity(&users.identity).name);
         assert!(!is_same_kind(&ours, &users) && !is_same_kind(&users, &ours));
-        assert!(kind.unmarked().includes(&users));
+        assert_eq!(kind.judge(), None);
+        let unmarked = kind.unmarked();
+        assert!(unmarked.includes(&users));
+        assert_eq!(unmarked.judge(), Some("progress"));
     }
 
     #[test]

@@ -339,8 +339,8 @@ impl Drawing {
     fn revealing_record(&self) -> Option<usize> {
         let records = &self.picture.records;
         // A scene reports the finding of a client only with the next observation, which may be of any node.
-        let rejected = self.outcome.rejected.as_ref().filter(|_| !self.is_judged_at_end);
-        let lane = rejected.and_then(|request| request.client.checked_add(self.picture.nodes));
+        let client = self.outcome.failures.first().and_then(|failure| failure.client);
+        let lane = client.and_then(|client| client.checked_add(self.picture.nodes));
         let response =
             records.iter().rposition(|record| Some(record.lane) == lane && record.code == "client-response");
         response.or(self.failing_record())

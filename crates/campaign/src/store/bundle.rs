@@ -26,7 +26,7 @@ use crate::store::scenario_files;
 use crate::store::written_plan::{self, WrittenPlan};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::sorting::CollectTree;
-use seedfast_sim::{FailureIdentity, FailureName, MachineReads, Outcome, Plan, Scenario};
+use seedfast_sim::{FailureIdentity, MachineReads, Outcome, Plan, Scenario};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -115,7 +115,7 @@ pub struct SavedVerdict {
     pub trace_hash: String,
     /// Number of events in the trace.
     pub events: u64,
-    /// What the kind of the failure follows from; absent before format 6, and in some files up to format 9.
+    /// What the kind of the failure follows from; absent before format 6, in some files up to format 9, and in printed tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub failure: Option<FailureIdentity>,
@@ -135,14 +135,16 @@ impl SavedVerdict {
             trace_hash: hash(outcome.trace_hash),
             events: outcome.events,
             failure: outcome.failures.first().map(|record| failure_kind::masked(&record.identity)),
-            has_judge: outcome.failed_check().is_some_and(|check| has_judge(&outcome.evidence, &check)),
+            has_judge: outcome
+                .failed_check()
+                .is_some_and(|check| has_judge(&outcome.evidence, check.judge())),
         }
     }
 }
 
 /// Whether a judge, a test or a suite with this name has reported what it examined.
-pub(crate) fn has_judge(evidence: &Evidence, invariant: &FailureName) -> bool {
-    let Some(judge) = invariant.judge() else { return false };
+pub(crate) fn has_judge(evidence: &Evidence, judge: Option<&str>) -> bool {
+    let Some(judge) = judge else { return false };
     let subjects = [judge.to_owned(), format!("test {judge}"), format!("suite {judge}")];
     subjects.iter().any(|subject| evidence.subjects().contains_key(subject))
 }

@@ -87,6 +87,8 @@ pub struct Ledger {
     pub served: u64,
     /// The first invalid response.
     pub problem: Option<Violation>,
+    /// The workload's client that has reported `problem`, if one has.
+    pub reporting_client: Option<u8>,
     /// The first request whose response a client or the scene has rejected.
     pub rejected: Option<RejectedRequest>,
 }
@@ -263,7 +265,10 @@ impl WorkloadClient {
 
     fn violated(&self, invariant: &str, ledger: &mut Ledger, what: String) {
         let what = format!("client {}: {what}", self.number);
-        ledger.problem.get_or_insert(Violation { invariant: invariant.into(), what });
+        if ledger.problem.is_none() {
+            ledger.problem = Some(Violation { invariant: invariant.into(), what });
+            ledger.reporting_client = Some(self.number as u8);
+        }
     }
 
     fn start(&mut self, entropy: &[u8; 32]) {

@@ -4,7 +4,7 @@
 use super::{Verdict, broken};
 use seedfast_core::client::{NEAR_QUOTA, OVER_QUOTA, Response, Status};
 use seedfast_core::{Duration, Instant, NodeId, SessionId};
-use seedfast_sim::{ClientId, ClientInput, ClientOutput};
+use seedfast_sim::{ClientId, ClientInput, ClientOutput, Violation};
 
 /// The minimum number of responses from which the share of refusals is judged. A few refusals are normal: a leader may
 /// refuse for two seconds while a replica fetches its snapshot (`docs/internals/paxos.md`, transfer).
@@ -139,14 +139,23 @@ impl Answers {
         }
     }
 
+    #[inline]
+    fn overdue(&self, at: Instant) -> Option<&OpenRequest> {
+        self.open.first().filter(|request| at > request.at + self.bound)
+    }
+
+    /// Returns the client that has waited too long, if `violation` is the verdict of [`look`](Self::look) at `at`.
+    pub(crate) fn client_of(&self, violation: &Violation, at: Instant) -> Option<u8> {
+        let request = self.overdue(at)?;
+        self.look(at).is_err_and(|own| own == *violation).then_some(request.client.0)
+    }
+
     /// Checks the oldest open request at time `at`, whenever a client takes a turn.
     ///
     /// # Errors
     /// I31 if the oldest request has waited for longer than the bound.
     pub fn look(&self, at: Instant) -> Verdict {
-        let Some(request) = self.open.first().filter(|request| at > request.at + self.bound) else {
-            return Ok(());
-        };
+        let Some(request) = self.overdue(at) else { return Ok(()) };
         let (client, node, sequence) = (request.client.0, request.node, request.sequence);
         let waited = at.since(request.at);
         let what = format!(
@@ -209,7 +218,10 @@ mod tests {
         ask(&mut answers, 1, 5, 1);
         ask(&mut answers, 2, 0, 2);
         assert_eq!(answers.look(second(7)), Ok(()));
-        assert!(answers.look(second(8)).unwrap_err().what.contains("request 1 to n1"));
+        let violation = answers.look(second(8)).unwrap_err();
+        assert!(violation.what.contains("request 1 to n1"));
+        let client = answers.client_of(&violation, second(8)).unwrap();
+        assert!(violation.what.starts_with(&format!("client {client} ")));
         answer(&mut answers, 5, 1, Status::Done);
         assert_eq!(answers.look(second(8)), Ok(()));
         assert_eq!(answers.look(second(9)).unwrap_err().invariant, "I31");

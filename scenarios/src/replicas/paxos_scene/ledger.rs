@@ -7,7 +7,7 @@ use crate::linearizable;
 use seedfast_core::Instant;
 use seedfast_core::client::{Status, Verb};
 use seedfast_core::paxos::observe::CommandSeen;
-use seedfast_sim::{ClientId, Violation};
+use seedfast_sim::{ClientId, FailureRecord, Violation};
 
 /// One seed in `SAMPLE` has one of its lists judged by the general linearizability search too.
 const SAMPLE: u64 = 16;
@@ -40,10 +40,22 @@ impl PaxosScene {
         }
         let served = core::mem::take(&mut self.ledger.served);
         if let Err(violation) = self.judge.client_moved(now, self.ledger.in_flight > 0, served) {
-            self.pending.get_or_insert(violation);
+            let answers = self.judge.service.answers.as_ref();
+            let client = answers.and_then(|answers| answers.client_of(&violation, now));
+            self.defer(violation, client);
         }
         if let Some(trouble) = self.ledger.problem.take() {
-            self.pending.get_or_insert(trouble);
+            let client = self.ledger.reporting_client.take();
+            self.defer(trouble, client);
+        }
+    }
+
+    /// Keeps a violation for the next observation, unless one is pending. `client` is the client that has revealed it.
+    fn defer(&mut self, violation: Violation, client: Option<u8>) {
+        if self.pending.is_none() {
+            let record = FailureRecord { client, ..FailureRecord::of_violation(&violation) };
+            self.deferred_record.get_or_insert(record);
+            self.pending = Some(violation);
         }
     }
 

@@ -44,8 +44,8 @@ use seedfast_core::{
 };
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
-    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, Formatted, Plan, Progress,
-    RejectedRequest, Scene, SceneReport, Seen, Violation,
+    Atlas, CLUSTER, ClientId, ClientInput, ClientOutbox, Damage, DamageKind, FailureRecord, Formatted, Plan,
+    Progress, RejectedRequest, Scene, SceneReport, Seen, Violation,
 };
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -89,6 +89,8 @@ pub struct PaxosScene {
     leads: Vec<Option<Ballot>>,
     /// A violation found in a client's turn. It is reported later, because a client's turn cannot return one.
     pending: Option<Violation>,
+    /// The record of the first such violation that may name a client. The world discards it if another ends the run.
+    deferred_record: Option<FailureRecord>,
     /// The offset and length of each node's newest durable records, according to its observations.
     newest: Vec<Option<(u64, u64)>>,
     /// The nodes whose devices were damaged since the judge was last informed, as a bit set.
@@ -192,6 +194,7 @@ impl PaxosScene {
             watch: EffectTracker::new(nodes),
             leads: vec![None; nodes],
             pending: None,
+            deferred_record: None,
             newest: vec![None; nodes],
             struck: Cell::new(0),
             metadata: vec![Default::default(); nodes],
@@ -439,6 +442,10 @@ impl Scene for PaxosScene {
 }
 
 impl SceneReport for PaxosScene {
+    fn take_failures(&mut self) -> Vec<FailureRecord> {
+        self.deferred_record.take().into_iter().collect()
+    }
+
     fn rejected_request(&self) -> Option<RejectedRequest> {
         self.ledger.rejected.clone().or_else(|| self.replay.rejected.clone())
     }

@@ -8,12 +8,16 @@ use crate::failure::FailureName;
 /// record of the failure.
 pub fn is_verdict_on_process(invariant: &str, what: &str) -> bool {
     let (first, rest) = what.split_once(' ').unwrap_or_default();
-    let number = first.trim_end_matches(':').strip_prefix(['n', 'c']);
+    let number = first.trim_end_matches([':', ',']).strip_prefix(['n', 'c']);
     let begins_with_endpoint = number.is_some_and(|number| number.parse::<u8>().is_ok());
+    let of_scene = what.strip_prefix("the scene: ");
     match FailureName::of_stored(invariant) {
         // The name of a program's node may be any word.
-        FailureName::Panic => first.ends_with(':'),
+        FailureName::Panic => first.ends_with(':') || begins_with_endpoint || of_scene.is_some(),
         FailureName::Livelock | FailureName::Storage => begins_with_endpoint,
-        _ => begins_with_endpoint && rest.starts_with(&format!("contract {invariant} (")),
+        _ => {
+            let message = if begins_with_endpoint { Some(rest) } else { of_scene };
+            message.is_some_and(|message| message.starts_with(&format!("contract {invariant}")))
+        }
     }
 }

@@ -319,7 +319,7 @@ impl FixCheck<'_> {
     /// Whether the judge that failed is gone, in which case it raises no warning either.
     fn lacks_judge(&self, kind: &FailureKind, examined: &Evidence) -> bool {
         self.bundle.verdict.as_ref().is_some_and(|verdict| verdict.has_judge)
-            && !bundle::has_judge(examined, &kind.invariant)
+            && !bundle::has_judge(examined, kind.judge())
     }
 
     /// Prints the verdict and returns its exit code. `found` is the bundle of the run that decided against the fix.

@@ -58,11 +58,8 @@ impl FixCheck<'_> {
         let mut warnings = ScenarioWarning::all_of(scenario.name(), &evidence.examined, Strictness::Strict);
         // Only the affected tests have run, so other judges than the one that failed may have had nothing to examine.
         warnings.retain(|ScenarioWarning { warning, .. }| {
-            Some(warning.subject) == kind.invariant.judge()
-                || kind
-                    .invariant
-                    .judge()
-                    .is_some_and(|judge| warning.subject.starts_with(&format!("{judge}, in ")))
+            Some(warning.subject) == kind.judge()
+                || kind.judge().is_some_and(|judge| warning.subject.starts_with(&format!("{judge}, in ")))
                 || WarningClass::of(warning.subject_kind, warning.kind) == WarningClass::Observed
         });
         let (verdict, reason) = match verdict {

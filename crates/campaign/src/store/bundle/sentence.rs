@@ -1,7 +1,7 @@
 //! Recovers the kind of a stored verdict that has no identity.
 //!
 //! Formats up to 5 have only the printed name and the sentence of a failure. Formats 6 to 9 left out an identity that
-//! this reader finds in those.
+//! this reader finds in those. The bundle in a printed test of any format has none either.
 
 use crate::run::failure_kind::FailureKind;
 use seedfast_sim::{FailureName, FailureRecord, Violation};
