@@ -3,7 +3,6 @@
 use crate::{run, violation_of, warnings};
 use seedfast_protocol::NoClients;
 use seedfast_protocol::prelude::*;
-use seedfast_sim::{NoTrace, PlanKey, World};
 
 const STRAGGLER: NodeId = NodeId(1);
 
@@ -39,14 +38,9 @@ fn ticking(of_straggler: fn(u64) -> Option<u64>) -> Protocol<NoClients<TickingNo
 }
 
 #[test]
-fn different_digests_fail_a_seed_but_no_stored_plan() {
+fn different_digests_fail_a_seed() {
     let stale = ticking(|_| Some(6));
     assert!(violation_of(&stale, "state digests agree").contains("n0 has the digest 7, and n1 has 6"));
-
-    let mut plan = stale.plan(0);
-    plan.remove(&PlanKey::ComparesDigests);
-    let outcome = World::new().run(0, &plan.schedule, &mut *stale.scene(&plan, 0).unwrap(), &mut NoTrace);
-    assert_eq!(outcome.broken, None);
 }
 
 #[test]

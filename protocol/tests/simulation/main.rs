@@ -14,6 +14,7 @@ mod costs;
 mod digests;
 mod directed;
 mod edits;
+mod every_judge;
 mod gossip;
 mod guild;
 mod handshakes;

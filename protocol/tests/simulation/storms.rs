@@ -104,6 +104,14 @@ fn a_protocol_without_assumptions_has_storms() {
 }
 
 #[test]
+fn an_exploration_has_the_threshold_of_a_seed() {
+    let folder = tempfile::tempdir().unwrap();
+    let protocol = echoing(EchoPattern::Accumulating, 2);
+    let report = command(protocol, "explore --bound 0 --no-shrink --out", folder.path().to_str().unwrap(), 1);
+    assert!(report.contains(" 100000 were caused only by other messages"), "{report}");
+}
+
+#[test]
 fn a_cluster_of_processes_has_storms_unless_it_allows_them() {
     let cluster = ProcessCluster::new("echo", 2, |setup| {
         Typed::new(EchoingNode { pattern: EchoPattern::Accumulating, ticks: 0 }, setup.nodes)

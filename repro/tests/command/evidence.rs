@@ -347,13 +347,14 @@ fn a_script_stops_however_its_shell_is_called() {
 }
 
 #[test]
-fn a_stored_plan_keeps_the_status_of_the_last_command() {
+fn the_script_of_a_stored_test_stops_at_a_failed_command() {
     let scratch = Scratch::new("evidence-stored");
     scratch.put("c.toml", "faults = []\ntest.it.command = 'false; exit 7'");
     let json = in_directory(&scratch, &format!("{RUN} --seeds 0..1 --json")).exits(1).json();
     let bundle = read_text(scratch.0.join(json["failed"][0]["bundle"].as_str().unwrap()));
     scratch.put("old.repro", bundle.replace("seedfast-strict-tests = 1\n", ""));
-    in_directory(&scratch, "replay old.repro").prints("exited with status 7");
+    let replay = in_directory(&scratch, "replay old.repro").exits(1);
+    assert!(!replay.out.contains("exited with status 7"), "{}", replay.out);
 }
 
 #[test]

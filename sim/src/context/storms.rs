@@ -53,7 +53,7 @@ pub fn flood_progress() -> u64 {
 pub enum StormThreshold {
     /// The threshold of protocols.
     Strict,
-    /// The threshold of bare processes, and of the stored plans that were drawn with it.
+    /// The threshold of bare processes.
     #[default]
     Lenient,
 }

@@ -54,7 +54,7 @@ use seedfast_campaign::duration::human;
 use seedfast_harness::judges::Judges;
 use seedfast_harness::warnings::{FAULTS, WarningPolicy, idle_faults};
 use seedfast_sim::evidence::{Doubt, Evidence, SubjectKind, WarningKind};
-use seedfast_sim::{FailureName, FailureRecord, KernelNotice, Nanos, Plan, PlanKey, Seen};
+use seedfast_sim::{FailureName, FailureRecord, KernelNotice, Nanos, Plan, Seen};
 use std::cell::RefCell;
 use std::process::Termination;
 use std::rc::Rc;
@@ -146,7 +146,6 @@ pub(crate) struct ClusterWatch {
     judges: Judges,
     /// Whether an observer or a program reads them, which states no selection.
     reads_all_lines: bool,
-    tests_volumes: bool,
     has_audits: bool,
     /// Whether another scenario has the clients, the faults and the rules for failures.
     has_outer: bool,
@@ -167,8 +166,7 @@ impl ClusterWatch {
                         cluster.declared_panics_of(program),
                         !cluster.faults.book.rules.is_empty(),
                     );
-                    watch.script =
-                        program.inline_script().filter(|_| plan.has(&PlanKey::StrictTests)).cloned();
+                    watch.script = program.inline_script().cloned();
                     watch
                 })
                 .collect(),
@@ -177,7 +175,6 @@ impl ClusterWatch {
             has_readers: cluster.has_line_readers(),
             judges: cluster.judges.clone(),
             reads_all_lines: !cluster.observers.is_empty() || cluster.has_judge_programs(),
-            tests_volumes: plan.has(&PlanKey::VolumeWriters),
             has_audits: !cluster.crashes.audits.is_empty(),
             has_outer: cluster.outer.is_some(),
             policy: cluster.warnings.clone(),
@@ -278,7 +275,7 @@ impl ClusterWatch {
             let subject = evidence.of_kind(node.subject_kind(), &node.subject());
             node.report(kernel.runtime_errors(), subject);
             node.report_connections(kernel.network_use(), has_listener, hosts, subject);
-            if let Some(path) = kernel.spared_file().filter(|_| self.tests_volumes) {
+            if let Some(path) = kernel.spared_file() {
                 let doubt = Doubt::new(
                     "power losses do not test its shared volume, which has another writer or a reader that cannot lose power",
                     "make the other mounts `read_only`; a reader must be neither spared nor a test that runs under the faults",

@@ -232,7 +232,7 @@ impl Cluster {
         let is_present = u64::from(instance) < plan.workload[&instances_key(program)];
         let audit = self.crashes.audits.get(program.name).filter(|_| is_present);
         let absolute = |path: &String| program.directory().join(path).display().to_string();
-        let strict_arguments = program.strict_arguments().filter(|_| plan.has(&PlanKey::StrictTests));
+        let strict_arguments = program.strict_arguments();
         let arguments = strict_arguments.as_ref().unwrap_or(&program.arguments);
         Ok(NodeSetup {
             node,
@@ -289,9 +289,7 @@ impl Cluster {
     ) -> Result<ProgramScene, String> {
         self.check(plan)?;
         let mut mounts = self.mounts()?;
-        if plan.has(&PlanKey::VolumeWriters) {
-            self.assign_writers(&mut mounts);
-        }
+        self.assign_writers(&mut mounts);
         let nodes = self
             .nodes()
             .zip(0..)

@@ -29,7 +29,7 @@ use phases::RunPhases;
 use restrictions::SeedRestrictions;
 use row::SituationDraw;
 use seedfast_boundary::PeerSet;
-use seedfast_harness::sampler::{Draws, environment};
+use seedfast_harness::sampler::{Draws, MILLI, environment};
 use seedfast_harness::{ProtocolSearch, add_clients};
 use seedfast_runtime::transport;
 use seedfast_sim::{Plan, PlanKey, Scenario, Turns};
@@ -77,7 +77,6 @@ pub(super) fn draw(planner: &ProtocolPlanner<'_>, seed: u64) -> Plan {
             add(&mut plan, &course, &mut draw);
         }
     }
-    // Each of these can change a run, so a stored plan without the key keeps its trace.
     for key in [PlanKey::ConditionsFirst, PlanKey::EndsReady, PlanKey::StrictStorms, PlanKey::ComparesDigests]
     {
         plan.set(key, 0);
@@ -111,6 +110,8 @@ pub(super) fn explored_plan(planner: &ProtocolPlanner<'_>, seed: u64) -> Plan {
     let mut plan = sample_plan(planner, seed);
     edit(planner, &mut plan, seed);
     plan.schedule.turns = Turns::default();
+    // The final checks give a slow protocol as much time as in a seed.
+    plan.set(PlanKey::LongestTimerMillis, pilot::timers(planner).longest() / MILLI);
     messages::set_link_timeout(planner, &mut plan, messages::SHORTEST_LINK_TIMEOUT);
     if let Some(drawn) = plan.get(&PlanKey::OperationsDrawn) {
         plan.set(PlanKey::OperationsDrawn, drawn.min(EXPLORED_OPERATIONS));

@@ -5,10 +5,7 @@ use crate::simulation::plan::phases::RunPhases;
 use crate::simulation::statements::{SimulationSpec, nanos};
 use seedfast_harness::time_stretch;
 use seedfast_sim::evidence::Evidence;
-use seedfast_sim::{
-    FailureName, FailureRecord, FailureRule, MeasuredCosts, Nanos, NodeTraffic, Plan, PlanKey,
-    StormThreshold, add_costs,
-};
+use seedfast_sim::{FailureName, FailureRecord, FailureRule, MeasuredCosts, Nanos, NodeTraffic, add_costs};
 use std::time::Duration;
 
 /// Limits on the costs of each seed. A campaign reports the costs of its worst seeds, from which you can choose them.
@@ -122,7 +119,6 @@ pub(super) fn time_dependence(failure: &FailureRecord) -> Option<TimeDependence>
 pub struct CostJudge {
     pub budget: CostBudget,
     pub allows_storms: bool,
-    pub(super) storm_threshold: StormThreshold,
     /// Number of operations of the workload.
     operations: u64,
     /// Whether the run reports no costs, and meets every budget.
@@ -134,7 +130,7 @@ pub struct CostJudge {
 }
 
 impl CostJudge {
-    pub(super) fn of_run(spec: &SimulationSpec, plan: &Plan, phases: &RunPhases) -> Result<Self, String> {
+    pub(super) fn of_run(spec: &SimulationSpec, phases: &RunPhases) -> Result<Self, String> {
         if spec.clients.is_none() && spec.costs.budget != CostBudget::new() {
             return Err(
                 "a `budget` limits the costs of requests, and there are none: add `clients`".to_owned()
@@ -148,11 +144,7 @@ impl CostJudge {
         let usual = nanos(spec.processes.faults.duration).saturating_mul(time_stretch(phases.timeout));
         let ignores_traffic =
             phases.window / phases.operations_factor > usual || phases.operations_divisor > 1;
-        // A stored plan without the key keeps the threshold with which its trace was written.
-        let is_strict =
-            plan.has(&PlanKey::StrictStorms) || !spec.assumptions.is_empty() || spec.costs.has_budget();
-        let storm_threshold = if is_strict { StormThreshold::Strict } else { StormThreshold::Lenient };
-        Ok(CostJudge { storm_threshold, operations, ignores_traffic, ..spec.costs.clone() })
+        Ok(CostJudge { operations, ignores_traffic, ..spec.costs.clone() })
     }
 
     pub(in crate::simulation) fn has_budget(&self) -> bool {

@@ -11,8 +11,6 @@ const DIGESTS: &str = FailureName::Digests.as_str();
 
 #[derive(Default)]
 pub(super) struct DigestJudge {
-    /// Whether the plan asks for it. Earlier plans compare digests only beside an old build, and wait for none.
-    is_planned: bool,
     checks: u64,
     checks_of_old: u64,
     /// Whether a new node had a digest, and no old one had.
@@ -26,14 +24,10 @@ pub(super) struct DigestJudge {
 }
 
 impl DigestJudge {
-    pub(super) fn new(is_planned: bool) -> Self {
-        DigestJudge { is_planned, ..Self::default() }
-    }
-
     /// Notes whether a node that stops has a digest, because the others may never have one again either.
     pub(super) fn note_stop(&mut self, nodes: &RunningNodes, node: NodeId) {
         let slot = nodes.slot(node);
-        let is_unknown = self.is_planned && !self.formerly.or(nodes.old_nodes()).contains(node);
+        let is_unknown = !self.formerly.or(nodes.old_nodes()).contains(node);
         if is_unknown && slot.phase.get() == NodePhase::Running && slot.borrow().state_digest().is_some() {
             self.formerly = self.formerly.with(node);
         }
@@ -50,9 +44,6 @@ impl DigestJudge {
         state: &ClusterState<'_>,
         groups: &[PeerSet],
     ) -> Option<FailureRecord> {
-        if !self.is_planned && nodes.builds.get().is_none() {
-            return None;
-        }
         self.awaited = None;
         for group in groups {
             let healthy = group.and(state.members()).and(state.running()).and_not(state.impaired);
@@ -84,12 +75,12 @@ impl DigestJudge {
 
     /// Whether the run should continue until a member has a digest.
     pub(super) fn is_waiting(&self) -> bool {
-        self.is_planned && self.awaited.is_some()
+        self.awaited.is_some()
     }
 
     /// Notes that the run has had all of its time.
     pub(super) fn give_up(&mut self) {
-        self.never_recovered = self.awaited.filter(|_| self.is_planned);
+        self.never_recovered = self.awaited;
     }
 
     pub(super) fn evidence(&self, evidence: &mut Evidence) {

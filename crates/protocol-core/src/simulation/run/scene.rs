@@ -29,7 +29,8 @@ use seedfast_sim::evidence::{Doubt, Evidence, WarningKind};
 use seedfast_sim::otlp::ExportDecoder;
 use seedfast_sim::{
     ClientId, ClientInput, ClientOutbox, Damage, FailureRecord, Formatted, Nanos, NodeStarts, NodeTraffic,
-    ProcessHost, Progress, Scene, SceneOptions, SceneReport, ScheduleSteering, Seen, Violation,
+    ProcessHost, Progress, Scene, SceneOptions, SceneReport, ScheduleSteering, Seen, StormThreshold,
+    Violation,
 };
 use seedfast_typed::{LINK_TIMEOUT, STEP};
 use std::rc::Rc;
@@ -365,7 +366,7 @@ impl Scene for ProtocolScene {
                 || self.branches.is_some(),
             checks_every_turn: true,
             storm_threshold: (!self.costs.allows_storms && !self.is_full_stack())
-                .then_some(self.costs.storm_threshold),
+                .then_some(StormThreshold::Strict),
             ..SceneOptions::default()
         }
     }

@@ -80,7 +80,7 @@ fn hosted_scene(
     let judges = RunningJudges {
         of_states: spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect(),
         specifications: spec.specifications.clone(),
-        demands_readiness: plan.has(&PlanKey::EndsReady) && !planner.definition.allows_unready_members,
+        demands_readiness: !planner.definition.allows_unready_members,
     };
     let branches = RareBranches::of_run(plan, Draws::new(spec.processes.name, seed), phases.window);
     host.options.set(HostedRunOptions {
@@ -139,7 +139,7 @@ fn hosted_scene(
         has_line_judges: !spec.processes.judges.is_empty(),
         has_own_judge: spec.has_own_judge,
         has_judges: spec.has_judges(),
-        digests: DigestJudge::new(plan.has(&PlanKey::ComparesDigests)),
+        digests: DigestJudge::default(),
         definition: planned_definition(planner, plan)?,
         faulty_link_timeout: faulty_link_timeout(plan),
         config: NodeConfig {
@@ -174,7 +174,7 @@ fn hosted_scene(
         slow_settings: slow_settings::of_run(planner, plan, seed, phases.recovery),
         healed: None,
         failures: Vec::new(),
-        costs: CostJudge::of_run(spec, plan, &phases)?,
+        costs: CostJudge::of_run(spec, &phases)?,
     })
 }
 
