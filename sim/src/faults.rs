@@ -56,8 +56,7 @@
 //! On NVM, a crash can fall between any two stores, flushes and fences, which fail only for poison. At most 4,096 lines
 //! hold pending stores. `caches` selects what a power loss leaves of them: any stored value in each 8-byte word
 //! (`"relaxed-8"`, the default), a prefix of the stores to each 64-byte line (`"px86"`, as x86 guarantees), or
-//! everything (`"eadr"`). With `poisons_pages`, which every new plan with a lasting `unreadable` has, that fault
-//! poisons whole pages (`disk/poison.rs`).
+//! everything (`"eadr"`). A lasting `unreadable` poisons whole pages (`disk/poison.rs`).
 //!
 //! Damage affects only durable blocks that no write is changing. The field `atlas` of `disk` restricts it:
 //!

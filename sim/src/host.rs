@@ -30,8 +30,7 @@ impl ClockCopy {
 /// [host](crate::NodeStarts::process_host) needs these.
 #[derive(Clone, Copy, Default)]
 pub struct HostedRunOptions {
-    /// Whether the conditions of links and disks at time zero apply to what the first turns send and write. Plans up to
-    /// 0.1.6 have them begin after those turns.
+    /// Whether the conditions of links and disks at time zero apply to what the first turns send and write.
     pub has_conditions_first: bool,
     /// The ids that no node has, so that triggers leave them out.
     pub vacant_ids: PeerSet,

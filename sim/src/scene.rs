@@ -125,7 +125,7 @@ pub trait Scene {
 
     /// Whether processes use the number of a storage operation again, as [`Wal`](seedfast_boundary::wal::Wal) does. The
     /// draws of an operation then also depend on how many its incarnation has submitted before. By default, equal numbers
-    /// have equal durations and failures, on which stored plans rely.
+    /// have equal durations and failures.
     fn reuses_operation_numbers(&self) -> bool {
         false
     }

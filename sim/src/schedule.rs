@@ -396,7 +396,7 @@ pub enum Fault {
         /// Duration of the fault.
         lasts: Nanos,
     },
-    /// Blocks cannot be read: bad sectors, or [poisoned pages](Disk::poisons_pages).
+    /// Blocks cannot be read: bad sectors, or the poisoned pages of NVM.
     Unreadable {
         /// The node that is struck.
         target: Target,

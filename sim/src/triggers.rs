@@ -5,7 +5,6 @@
 //! which its node has had none of its class: one vote weighs as much as many heartbeats.
 //!
 //! What can never happen: a strike outside the time of its rule, after the heal, or beyond the limits in the plan.
-//! Stored plans contain rules, so a change of these decisions needs a new version of strikes.
 
 mod effects;
 
@@ -215,7 +214,8 @@ impl ArmedRule {
     ) -> Option<TriggerAction> {
         let silence = self.record(n, event, now);
         let renewed = if self.rule.is_renewed { (now - self.start) / RENEWAL } else { 0 };
-        let is_pending = now < self.pending_until + Nanos::from(self.rule.is_spaced);
+        // A list of strikes cannot keep the order of two in one instant, so none fires when the latest takes effect.
+        let is_pending = now <= self.pending_until;
         if is_pending || self.strikes >= MAX_STRIKES + renewed as usize {
             return None;
         }

@@ -92,6 +92,7 @@ pub use show::otlp::file::{export_error, print_summary, write_traces};
 pub use show::otlp::masking::mask_value;
 pub use show::recorded::{DescribedEvent, recorded_page};
 pub use store::legacy_plan::LegacyPlan;
+pub use store::numbered_plan::{is_switch, remove_switches};
 pub use store::other_failures::OtherFailures;
 pub use store::written_times::without_units;
 pub use testing::directed::{judge_directed, name_with_settings};

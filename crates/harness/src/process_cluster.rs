@@ -264,7 +264,7 @@ impl Scene for ProcessClusterScene {
     }
 
     fn reuses_operation_numbers(&self) -> bool {
-        self.setup.numbers.get(&PlanKey::OwnDiskDraws) == Some(&1)
+        true
     }
 
     fn observe(&mut self, seen: Seen<'_>) -> Result<(), Violation> {

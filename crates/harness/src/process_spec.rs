@@ -92,8 +92,7 @@ impl ProcessSpec {
         let parameters = settings.iter().map(|(name, range)| {
             (PlanKey::named(name), draws.of(&format!("setting {name}")).between(*range.start(), *range.end()))
         });
-        let mut plan = Plan::new(schedule, parameters.chain([(PlanKey::OwnDiskDraws, 1)]).collect_map());
-        // The plans of the released samplers get no further key.
+        let mut plan = Plan::new(schedule, parameters.collect_map());
         if search.is_some() {
             plan.set(PlanKey::of_seed_kind(kind.name), 0);
         }
@@ -102,8 +101,7 @@ impl ProcessSpec {
 
     /// Returns the numbers towards which shrinking moves those of a plan.
     pub fn calm(settings: &SettingRanges) -> PlanNumbers {
-        let parameters = settings.iter().map(|(name, range)| (PlanKey::named(name), *range.start()));
-        parameters.chain([(PlanKey::OwnDiskDraws, 1)]).collect_map()
+        settings.iter().map(|(name, range)| (PlanKey::named(name), *range.start())).collect_map()
     }
 
     /// Returns the known failures, under the policy for warnings.

@@ -396,10 +396,10 @@ impl ProtocolDefinition {
         nodes.iter().filter(|node| self.group_of(*node).serves_clients).collect()
     }
 
-    /// Returns a copy whose messages have the kinds that new plans give them, and not those of 0.1.5.
+    /// Returns a copy whose messages have the kinds that they have in a seed.
     pub fn with_inner_kinds(&self) -> Self {
         let has_inner_kinds = (self.peer_shapes)().hides_its_kind();
-        let messaging = Messaging { has_inner_kinds, names_variants: true, ..self.messaging };
+        let messaging = Messaging { has_inner_kinds, ..self.messaging };
         ProtocolDefinition { messaging, ..self.clone() }
     }
 

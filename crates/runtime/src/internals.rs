@@ -19,12 +19,6 @@ pub fn protocol_clients(limits: Limits) -> Clients {
     Clients::with_forecast(resident_limits(limits))
 }
 
-/// Makes a protocol's pending requests count against their windows however long they wait. The traces of the bundles
-/// of 0.1.6 depend on that.
-pub fn disable_parking(clients: &Clients) {
-    clients.disable_parking();
-}
-
 /// Opens a connection for a task of the server, whose requests do not count as those of clients.
 pub fn connect_internally(clients: &Clients) -> Connection {
     clients.connect_internally()

@@ -29,8 +29,7 @@ pub mod transport;
 
 pub use internals::{
     JournalInternals, QUERY_VERBS, VERB_AT, choose_incarnation, client_responses, connect_internally,
-    defer_outputs, disable_parking, is_crowded, is_query, protocol_clients, resident_limits, until_stopped,
-    wake_connections,
+    defer_outputs, is_crowded, is_query, protocol_clients, resident_limits, until_stopped, wake_connections,
 };
 pub use journal::position::{durable_position, read_range, stored_position};
 pub use monitoring::{MonitoringRoutes, serve_monitoring, transport_counters};

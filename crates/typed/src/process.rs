@@ -5,7 +5,7 @@ pub(crate) mod intercepted;
 mod ordered;
 mod refused;
 
-use crate::description::{describe_value, describe_with_variant};
+use crate::description::describe_with_variant;
 use crate::encode;
 use crate::encoding::{DecodeFailure, decode_message};
 use crate::kinds::first_variant;
@@ -51,20 +51,13 @@ pub struct Messaging {
     pub is_ordered: bool,
     /// The time without an acknowledgement after which such a link breaks.
     pub link_timeout: Duration,
-    /// Whether the kind of a message is the variant of the first enum in it. In 0.1.5 it was the first byte.
+    /// Whether the kind of a message is the variant of the first enum in it. Otherwise it is the first byte.
     pub has_inner_kinds: bool,
-    /// Whether the description of a message begins with that variant. A trigger writes the first word into the trace.
-    pub names_variants: bool,
 }
 
 impl Default for Messaging {
     fn default() -> Self {
-        Messaging {
-            is_ordered: false,
-            link_timeout: LINK_TIMEOUT,
-            has_inner_kinds: false,
-            names_variants: false,
-        }
+        Messaging { is_ordered: false, link_timeout: LINK_TIMEOUT, has_inner_kinds: false }
     }
 }
 
@@ -430,7 +423,7 @@ impl<P: TypedProcess> Typed<P> {
             Input::Timer { id: LOOPBACK } if let Some(frames) = cx.loopback.as_mut().map(std::mem::take) => {
                 let messages: Vec<_> = frames.iter().map(|frame| Self::decode(frame)).collect();
                 cx.out.describe_write(OWN_MESSAGES, || {
-                    messages.iter().flatten().map(|one| Self::text(one, true)).collect::<Vec<_>>().join(", ")
+                    messages.iter().flatten().map(Self::text).collect::<Vec<_>>().join(", ")
                 });
                 for message in messages {
                     Self::deliver(protocol, cx.node, message, cx);
@@ -449,9 +442,8 @@ impl<P: TypedProcess> Typed<P> {
         }
     }
 
-    fn text(message: &P::Message, names_variant: bool) -> String {
-        let describe = if names_variant { describe_with_variant } else { describe_value };
-        P::describe_message(message).unwrap_or_else(|| describe(message))
+    fn text(message: &P::Message) -> String {
+        P::describe_message(message).unwrap_or_else(|| describe_with_variant(message))
     }
 }
 
@@ -476,7 +468,7 @@ impl<P: TypedProcess> Process for Typed<P> {
     }
 
     fn describe(&self, kind: Kind, frame: &[u8]) -> Option<String> {
-        let text = |bytes: &[u8]| Some(Self::text(&Self::decode(bytes).ok()?, self.messaging.names_variants));
+        let text = |bytes: &[u8]| Some(Self::text(&Self::decode(bytes).ok()?));
         text(frame)
             .or_else(|| LinkFrame::decode(frame)?.describe(text))
             .or_else(|| self.protocol.describe_embedded(kind, frame))

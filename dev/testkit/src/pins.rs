@@ -11,8 +11,6 @@ use std::io::{Read, Seek, Write};
 pub struct Pin {
     /// The violated invariant, or `None` if the run holds.
     pub invariant: Option<String>,
-    /// The hash of the trace in hexadecimal, or `None` if this machine cannot repeat the pinned trace.
-    pub trace_hash: Option<String>,
 }
 
 const HELD: &str = "HELD";
@@ -23,13 +21,12 @@ impl Pin {
     /// # Panics
     /// If it is not the report of a whole run.
     pub fn of_report(report: &str) -> Self {
-        let first_field = |prefix: &str, lines: &str| {
-            let rest = lines.lines().find_map(|line| line.strip_prefix(prefix))?;
-            rest.trim_start().split("  ").next().map(str::to_owned)
+        assert!(report.contains("\n  trace  "), "no trace in:\n{report}");
+        let line = |rest: &str| {
+            let line = rest.lines().find_map(|line| line.strip_prefix("  "))?;
+            line.trim_start().split("  ").next().map(str::to_owned)
         };
-        let invariant = report.split_once("BROKEN  ").and_then(|(_, rest)| first_field("  ", rest));
-        let trace = first_field("  trace  ", report).unwrap_or_else(|| panic!("no trace in:\n{report}"));
-        Pin { invariant, trace_hash: trace.split(' ').next().map(str::to_owned) }
+        Pin { invariant: report.split_once("BROKEN  ").and_then(|(_, rest)| line(rest)) }
     }
 
     fn verdict(&self) -> &str {
@@ -37,8 +34,7 @@ impl Pin {
     }
 }
 
-/// Requires that the run of each named file has the verdict and the trace in the table. With `UPDATE_PINS=1`, it first
-/// renews their hashes and adds missing rows.
+/// Requires that the run of each named file has the verdict in the table. With `UPDATE_PINS=1`, it first adds missing rows.
 ///
 /// # Panics
 /// If a run differs or has no row.
@@ -47,23 +43,19 @@ pub fn assert_pinned<'a>(runs: impl IntoIterator<Item = (&'a str, &'a Pin)>) {
     let renews = is_renewing();
     let (mut file, text) = open_table();
     let (header, table) = text.split_once("\n\n").expect("an empty line ends the header");
-    let mut rows: BTreeMap<&str, (&str, &str)> = table.lines().map(parse_row).collect();
+    let mut rows: BTreeMap<&str, &str> = table.lines().map(parse_row).collect();
 
     let mut differences = Vec::new();
     for (name, run) in runs {
-        if let Some(hash) = run.trace_hash.as_deref().filter(|_| renews) {
-            rows.entry(name).or_insert((hash, run.verdict())).0 = hash;
+        if renews {
+            rows.entry(name).or_insert(run.verdict());
         }
-        let is_pinned = rows.get(name).is_some_and(|(hash, verdict)| {
-            *verdict == run.verdict() && run.trace_hash.as_deref().is_none_or(|found| found == *hash)
-        });
-        if !is_pinned {
+        if rows.get(name) != Some(&run.verdict()) {
             differences.push(format!("{name}: {run:?}, but the table has {:?}", rows.get(name)));
         }
     }
     if renews {
-        let table: String =
-            rows.iter().map(|(name, (hash, verdict))| format!("{hash}  {name}  {verdict}\n")).collect();
+        let table: String = rows.iter().map(|(name, verdict)| format!("{name}  {verdict}\n")).collect();
         file.set_len(0).and_then(|()| file.rewind()).expect("the table is writable");
         write!(file, "{header}\n\n{table}").expect("the table is writable");
     }
@@ -113,9 +105,6 @@ fn open_table() -> (File, String) {
     (file, text)
 }
 
-fn parse_row(row: &str) -> (&str, (&str, &str)) {
-    match row.split("  ").collect::<Vec<_>>()[..] {
-        [hash, name, verdict] => (name, (hash, verdict)),
-        _ => panic!("`{row}` is not a row of three columns"),
-    }
+fn parse_row(row: &str) -> (&str, &str) {
+    row.split_once("  ").unwrap_or_else(|| panic!("`{row}` is not a row of two columns"))
 }

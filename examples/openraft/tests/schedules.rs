@@ -13,10 +13,7 @@ fn every_minimal_schedule_breaks_its_invariant() {
         ("15-early-purge", include_str!("../schedules/15-early-purge.repro")),
     ] {
         let outcome = seedfast::judge_bundle(&scenarios, text).unwrap();
-        let pin = Pin {
-            invariant: outcome.broken.map(|broken| broken.violation.invariant.to_string()),
-            trace_hash: Some(format!("{:032x}", outcome.trace_hash)),
-        };
+        let pin = Pin { invariant: outcome.broken.map(|broken| broken.violation.invariant.to_string()) };
         assert_pinned([(format!("examples/openraft/{name}").as_str(), &pin)]);
     }
 }

@@ -186,7 +186,6 @@ fn a_bundle_keeps_its_limit_and_one_of_an_earlier_release_has_deep_values() {
     // Adding the statement fixes that failure.
     assert_eq!(failure(deep, &text(ordinary)), None);
     assert_eq!(failure(ordinary, &text(deep)), None);
-    assert_eq!(failure(ordinary, &text(ordinary).replace("format = 9", "format = 8")), None);
     let released = Bundle::from_text(include_str!("../fixtures/poller-0.1.6.repro"), "the bundle").unwrap();
     assert!(released.plan.has(&PlanKey::DeepValues));
 }

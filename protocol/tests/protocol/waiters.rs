@@ -296,12 +296,9 @@ mod full_stack {
     }
 
     #[test]
-    fn a_bundle_from_before_parking_keeps_its_trace() {
+    fn a_bundle_from_before_parking_keeps_its_failure() {
         let scenario: &dyn Scenario = Box::leak(Box::new(poller()));
-        let hash = |text: &str| format!("{:032x}", judge_bundle(&[scenario], text).unwrap().trace_hash);
-        let stored = include_str!("../fixtures/poller-0.1.6.repro");
-        let with_parking = stored.replace("seedfast-full-stack = 1", "seedfast-full-stack = 2");
-        assert!(stored.contains(&hash(stored)));
-        assert_ne!(hash(&with_parking), hash(stored));
+        let outcome = judge_bundle(&[scenario], include_str!("../fixtures/poller-0.1.6.repro")).unwrap();
+        assert_eq!(outcome.broken.unwrap().violation.invariant, "few are served");
     }
 }

@@ -3,7 +3,6 @@
 use crate::commands::command;
 use crate::regressions::is_isolated;
 use seedfast_protocol::prelude::*;
-use std::fs;
 use std::panic::catch_unwind;
 
 /// It runs a task at each tick, and ignores how that ends.
@@ -114,24 +113,17 @@ fn the_report_of_a_later_symptom_shows_the_panic_and_keeps_its_kind() {
 }
 
 #[test]
-fn only_a_regression_from_before_the_check_runs_past_a_caught_panic() {
-    if !is_isolated("only_a_regression_from_before_the_check_runs_past_a_caught_panic") {
+fn a_regression_fails_at_a_caught_panic_that_its_protocol_no_longer_allows() {
+    if !is_isolated("a_regression_fails_at_a_caught_panic_that_its_protocol_no_longer_allows") {
         return;
     }
     let is_fine = |nodes: &[&TaskRunner]| nodes.iter().all(|node| !node.has_failed || node.ticks < 25);
     let protocol = runners(asserts).invariant("tasks run", is_fine);
     command(protocol.clone().allow_caught_panics(), "run --no-shrink --seeds", "0..1", 1);
     command(protocol.clone().allow_caught_panics(), "keep", "seedfast-failures/tasks-0.repro", 0);
-    let path = fs::read_dir("seedfast-regressions/tasks").unwrap().next().unwrap().unwrap().path();
-    let present = fs::read_to_string(&path).unwrap();
-    let earlier = present.replace("seedfast-ends-ready = 0\n", "");
-
-    for (text, runs_past) in [(present, false), (earlier, true)] {
-        fs::write(&path, text).unwrap();
-        let report = command(protocol.clone(), "run --no-shrink --seeds", "0..1", 1);
-        assert!(report.contains("regressions  1 failed"), "{report}");
-        assert_eq!(report.contains("note: a panic was caught earlier"), runs_past, "{report}");
-    }
+    let report = command(protocol, "run --no-shrink --seeds", "0..1", 1);
+    assert!(report.contains("regressions  1 failed"), "{report}");
+    assert!(!report.contains("note: a panic was caught earlier"), "{report}");
 }
 
 #[test]

@@ -106,12 +106,12 @@ fn late_copies_stay_within_the_families_the_assumptions_and_the_edits() {
 }
 
 #[test]
-fn the_plan_says_whether_conditions_precede_the_first_turns() {
+fn a_condition_at_time_zero_precedes_the_first_turns() {
     let protocol = judged();
     let seed =
         seeds_with(&protocol, late_copies()).find(|seed| run(&protocol, *seed).broken.is_some()).unwrap();
     let mut plan = protocol.plan(seed);
-    plan.remove(&PlanKey::ConditionsFirst);
+    plan.schedule.faults.iter_mut().for_each(|timed| timed.at = timed.at.max(1));
     assert_eq!(traced(&protocol, seed, &plan).0.broken, None);
 }
 

@@ -5,7 +5,7 @@ use crate::{run, violations};
 use seedfast_protocol::boundary::Now;
 use seedfast_protocol::prelude::*;
 use seedfast_sim::trace::{EventKind, Memory, TraceReader};
-use seedfast_sim::{Plan, PlanKey, RunRequest, World, run_plan};
+use seedfast_sim::{Plan, RunRequest, World, run_plan};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
@@ -27,13 +27,11 @@ impl<M: Serialize + DeserializeOwned + Debug, const KIND: u8> TypedProcess for S
     }
 }
 
-/// Returns the kind of a message in a new plan, and in one of 0.1.5.
-fn kinds<M: Serialize + DeserializeOwned + Debug + 'static, const KIND: u8>(message: fn() -> M) -> [u8; 2] {
+/// Returns the kind of a message.
+fn kind<M: Serialize + DeserializeOwned + Debug + 'static, const KIND: u8>(message: fn() -> M) -> u8 {
     let protocol =
         Protocol::without_clients("kinds", 2, move |_| Sender::<M, KIND>(message())).full_stack_percent(0);
-    let mut released = protocol.plan(0);
-    released.remove(&PlanKey::InnerKinds);
-    [protocol.plan(0), released].map(|plan| first_kind(&protocol, &plan))
+    first_kind(&protocol, &protocol.plan(0))
 }
 
 fn first_kind(protocol: &dyn Scenario, plan: &Plan) -> u8 {
@@ -46,18 +44,13 @@ fn first_kind(protocol: &dyn Scenario, plan: &Plan) -> u8 {
 }
 
 #[test]
-fn a_message_is_described_by_its_variant_and_its_text_but_a_stored_plan_keeps_its_first_word() {
+fn a_message_is_described_by_its_variant_and_its_text() {
     let message = || (7_u8, Step::Probe, b"GET /".to_vec());
     let protocol =
         Protocol::without_clients("words", 2, move |_| Sender::<_, 0>(message())).full_stack_percent(0);
     let frame = seedfast_typed::encode(&message(), seedfast_boundary::Outbox::new(false).buffer());
-    let describe = |plan: &Plan| {
-        protocol.scene(plan, 0).unwrap().process(NodeId(0)).describe(seedfast_boundary::Kind(0), &frame)
-    };
-    let mut plan = protocol.plan(0);
-    assert_eq!(describe(&plan).unwrap(), r#"Probe in (7, Probe, "GET /")"#);
-    plan.remove(&PlanKey::NamesVariants);
-    assert_eq!(describe(&plan).unwrap(), r#"(7, Probe, "GET /")"#);
+    let node = protocol.scene(&protocol.plan(0), 0).unwrap().process(NodeId(0));
+    assert_eq!(node.describe(seedfast_boundary::Kind(0), &frame).unwrap(), r#"Probe in (7, Probe, "GET /")"#);
 }
 
 #[test]
@@ -87,10 +80,10 @@ fn a_kind_is_the_first_variant_or_what_the_protocol_says() {
     fn envelope(body: Option<Vec<Step>>) -> Envelope {
         Envelope { term: 13, payload: vec![5, 6], body }
     }
-    assert_eq!(kinds::<_, 0>(|| envelope(Some(vec![Step::Expire { member: 7 }, Step::Probe]))), [2, 13]);
-    assert_eq!(kinds::<_, 0>(|| envelope(Some(vec![Step::Suspect(7)]))), [1, 13]);
-    assert_eq!(kinds::<_, 0>(|| envelope(None)), [0, 13]);
-    assert_eq!(kinds::<_, 9>(|| vec![1_u8, 2, 3]), [9, 9]);
+    assert_eq!(kind::<_, 0>(|| envelope(Some(vec![Step::Expire { member: 7 }, Step::Probe]))), 2);
+    assert_eq!(kind::<_, 0>(|| envelope(Some(vec![Step::Suspect(7)]))), 1);
+    assert_eq!(kind::<_, 0>(|| envelope(None)), 0);
+    assert_eq!(kind::<_, 9>(|| vec![1_u8, 2, 3]), 9);
 }
 
 #[derive(Default)]

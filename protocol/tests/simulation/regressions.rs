@@ -114,7 +114,7 @@ fn formats_2_and_3_open_and_damage_is_refused() {
         (&without_search, "only one of [unshrunk] and [search]"),
         (&stored.replace("similar = ", "similar = -"), "not a valid regression (line"),
         (&stored.replace("similar", "alike"), "unknown variant `alike`"),
-        (&stored.replace("format 2", "format 4"), "use the build that wrote it"),
+        (&stored.replace("format 2", "format 5"), "use the build that wrote it"),
     ] {
         fs::write("seedfast-regressions/unlucky/kept.regression", text).unwrap();
         assert_regression(unlucky(true, 1), 2, expected);

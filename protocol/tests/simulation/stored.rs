@@ -1,9 +1,10 @@
-//! Bundles that release 0.1.7 has written. A change of their protocols would change their traces.
+//! Bundles that release 0.1.7 has written. They run under the present engine, with every judge.
 
 mod task;
 
 use crate::commands::command;
 use crate::lease::{LeaseHolder, leases};
+use seedfast_campaign::bundle::Bundle;
 use seedfast_protocol::prelude::*;
 use seedfast_testkit::pins::assert_replay_pinned;
 use std::panic::catch_unwind;
@@ -66,7 +67,47 @@ fn a_bundle_that_ran_past_a_caught_panic_keeps_its_later_failure() {
 
 /// The program that wrote this bundle read the real clock, by which no lease expired.
 #[test]
-fn a_bundle_that_ran_with_the_real_clocks_of_std_keeps_its_trace() {
+fn a_bundle_that_ran_with_the_real_clocks_of_std_keeps_its_failure() {
     let few_ticks = |nodes: &[&LeaseHolder]| nodes.iter().all(|node| node.ticks < 15);
     assert_pinned(leases().invariant("few ticks", few_ticks), "real-clocks-0.1.7.repro");
+}
+
+fn fixture(file: &str) -> String {
+    std::fs::read_to_string(format!("{}/tests/fixtures/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+fn replay(protocol: impl Scenario + 'static, text: &str, code: u8) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("stored.repro");
+    std::fs::write(&path, text).unwrap();
+    command(protocol, "replay", path.to_str().unwrap(), code)
+}
+
+#[test]
+fn a_failure_that_has_vanished_is_no_pass_and_names_its_release() {
+    let stored = fixture("real-clocks-0.1.7.repro");
+    let report = replay(leases(), &stored, 3);
+    assert!(report.starts_with("NOT REPRODUCED") && !report.contains("HELD"), "{report}");
+    assert!(report.contains("(few ticks)") && report.contains("written by   release 0.1.7;"), "{report}");
+}
+
+#[test]
+fn a_bundle_that_held_fails_a_newer_judge_which_the_report_names() {
+    let stored = fixture("tolerated-panic-0.1.7.repro");
+    let failure = stored.find("invariant = ").unwrap()..stored.find("trace_hash = ").unwrap();
+    let held = stored.replace(&stored[failure], "");
+    let report = replay(tasks(), &held, 1);
+    assert!(report.contains("release 0.1.7, which may lack the judge `panic`"), "{report}");
+}
+
+#[test]
+fn the_conditions_of_a_plan_from_before_0_1_7_still_spare_the_first_turns() {
+    let first_time = |text: &str| {
+        let starve = r#"fault = [{ at = "0s", kind = "starve", message = 1, lasts = "1s" },"#;
+        let text = text.replacen("fault = [", starve, 1);
+        Bundle::from_text(&text, "it").unwrap().plan.schedule.faults[0].at
+    };
+    let stored = fixture("real-clocks-0.1.7.repro");
+    assert_eq!(first_time(&stored), 0);
+    assert_eq!(first_time(&stored.replace("seedfast-conditions-first = 0\n", "")), 1);
 }

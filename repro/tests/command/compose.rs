@@ -2,7 +2,7 @@
 
 use crate::binary::{ended, seedfast};
 use crate::fakes::{Ran, Scratch, read_text};
-use crate::recording::pins::programs::assert_replay_pinned;
+use seedfast_testkit::pins::assert_replay_pinned;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
@@ -221,7 +221,7 @@ fn a_stored_bundle_has_the_project_s_name_its_mounts_and_its_patterns() {
     scratch.put("b.repro", include_str!("../campaigns/compose.repro"));
     let replay = run(&scratch, "replay b.repro").exits(1);
     replay.prints("found shop /data/* first.txt\"");
-    assert_replay_pinned("campaigns/compose.repro", &replay);
+    assert_replay_pinned("campaigns/compose.repro", &replay.out);
 }
 
 #[test]

@@ -352,7 +352,8 @@ fn the_script_of_a_stored_test_stops_at_a_failed_command() {
     scratch.put("c.toml", "faults = []\ntest.it.command = 'false; exit 7'");
     let json = in_directory(&scratch, &format!("{RUN} --seeds 0..1 --json")).exits(1).json();
     let bundle = read_text(scratch.0.join(json["failed"][0]["bundle"].as_str().unwrap()));
-    scratch.put("old.repro", bundle.replace("seedfast-strict-tests = 1\n", ""));
+    assert!(!bundle.contains("strict"), "{bundle}");
+    scratch.put("old.repro", bundle);
     let replay = in_directory(&scratch, "replay old.repro").exits(1);
     assert!(!replay.out.contains("exited with status 7"), "{}", replay.out);
 }

@@ -189,7 +189,7 @@ fn a_kept_failure_is_tried_first_against_the_current_code() {
     for (damaged, sentence) in [
         (contents.split("[failure]").next().unwrap(), "not a valid regression"),
         ("<<<<<<< HEAD", "line 1"),
-        (&contents.replace("format 3", "format 4"), "use the build that wrote it"),
+        (&contents.replace("format 4", "format 5"), "use the build that wrote it"),
     ] {
         scratch.put(file, damaged);
         run(one).exits(2).notes(file).notes(sentence);
@@ -212,7 +212,8 @@ fn stored_regressions_and_known_failures_are_still_read() {
     let bundle = out.names().into_iter().find(|name| name.contains("-regression-")).expect("it has a bundle");
     let replay = stored(&["replay", &out.file(&bundle)]);
     assert_replay_pinned("campaigns/known/t1-ceac30.regression", &replay.out);
-    stored(&["merge", "."]).exits(0).prints("regressions  1 known").prints("no new failure (1 known)");
+    let merged = stored(&["merge", "."]).exits(1);
+    merged.prints("regressions  1 known").prints("no new failure (1 known)").prints("mostly-known");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::cluster_file::in_directory;
 use crate::fakes::Scratch;
-use crate::recording::pins::programs::assert_regression_with_site_pinned;
+use crate::recording::pins::programs::assert_regression_pinned;
 use crate::requests::strings;
 
 const CLUSTER: &str = "
@@ -60,7 +60,7 @@ fn a_former_regression_fails_until_its_present_kind_is_known() {
         let found = in_directory(&scratch, &format!("{EXPLORE} --json")).json();
         assert_eq!(found["regressions"][0]["result"], expected, "{lines}");
         if lines.is_empty() {
-            assert_regression_with_site_pinned("lasting/lock-0.1.6.regression", &scratch, &found);
+            assert_regression_pinned("lasting/lock-0.1.6.regression", &scratch, &found);
         }
     }
 }

@@ -150,7 +150,7 @@ fn incompatible_parts_are_rejected_with_one_sentence() {
         (seedfast(&["merge", &a, &b, &scratch.file("again")]), "both ran seed 21"),
         (seedfast(&["merge", &a, &scratch.file("others")]), "ran `pings` among different scenarios"),
         (with("\"compiler\":\"", "\"compiler\":\"not "), "of different builds (compiler"),
-        (with("format 9", "format 10"), "this build reads `seedfast campaign, format 1`"),
+        (with("format 10", "format 11"), "this build reads `seedfast campaign, format 1`"),
         (with("\"first\":10", "\"first\":-10"), "cannot be read"),
         (with("\"first\":10", "\"first\":1000"), "contents are inconsistent"),
         (with("{", "["), "is not the file of a campaign"),

@@ -177,7 +177,7 @@ fn a_shrunk_stall_holds_once_its_bug_is_fixed() {
         ran.prints(&format!("with 3 nodes, {clients} client"));
         assert_eq!(ran.out.contains("cluster      shrunk from 2 clients to 1"), clients == 1, "{}", ran.out);
         seedfast(bug, &["replay", &out]).exits(1);
-        seedfast(Bug::None, &["replay", &out]).prints("HELD");
+        seedfast(Bug::None, &["replay", &out]).prints("NOT REPRODUCED");
     }
 }
 

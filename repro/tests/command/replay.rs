@@ -256,7 +256,7 @@ fn an_invalid_replay_prints_one_sentence_and_gives_exit_code_2() {
         (&["replay", &strange], "did you mean `broken`?"),
         (&["replay", &html], "is not a valid bundle"),
         (&["replay", &binary], "is not text"),
-        (&["replay", &future], "this build reads formats 1 to 9"),
+        (&["replay", &future], "this build reads formats 1 to 10"),
         (&["replay", &senseless], "plan cannot be run"),
         (&["replay", scratch.path()], "is a directory"),
         (&["replay", "pings", "1", "--trace", &under_a_file], "cannot write"),

@@ -32,7 +32,7 @@ fn a_bundle_has_only_the_files_that_were_read_and_replays_without_the_others() {
     let files =
         [("c.toml", &*cluster), ("sub/used", "was read"), ("notes", "madeup"), ("tool", "#!/bin/madeup\r\n")];
     let bundle = bundle_of(&project(&files));
-    assert!(bundle.contains("was read") && bundle.contains("format = 9"), "{bundle}");
+    assert!(bundle.contains("was read") && bundle.contains("format = 10"), "{bundle}");
     assert!(!bundle.contains("madeup") && !bundle.contains("\nhead = "), "{bundle}");
     run(&elsewhere(&bundle), "replay b.repro").exits(1).prints("recorded the same trace");
     let edited = elsewhere(&bundle.replace("cat moved", "cat notes"));
@@ -52,7 +52,7 @@ fn a_stored_bundle_of_format_6_gives_nodes_its_unread_files() {
 fn a_campaign_with_bundles_has_format_7_and_one_of_format_5_is_merged() {
     let scratch = project(&[("c.toml", &failing("true")), ("notes", "unread")]);
     bundle_of(&scratch);
-    assert_eq!(saved_campaign(&scratch.file("seedfast-failures"))["format"], "seedfast campaign, format 9");
+    assert_eq!(saved_campaign(&scratch.file("seedfast-failures"))["format"], "seedfast campaign, format 10");
     scratch.put("campaign.json", include_str!("../campaigns/unread/campaign.json"));
     run(&scratch, "merge .").exits(1).prints("notes 7 644 tool 10 755");
 }
@@ -63,7 +63,7 @@ fn a_bundle_whose_reads_are_unknown_replays_without_the_unread_files() {
     let scratch = project(&[("c.toml", &cluster), ("notes", "madeup")]);
     run(&scratch, "replay c.toml 0 --redact b.repro").exits(1);
     let bundle = read_text(scratch.file("b.repro"));
-    assert!(bundle.contains("format = 9"), "{bundle}");
+    assert!(bundle.contains("format = 10"), "{bundle}");
     drop(scratch);
     let other = elsewhere(&bundle);
     other.put("c.toml", cluster);

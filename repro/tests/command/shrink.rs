@@ -158,7 +158,8 @@ fn run_shrinks_the_first_failure_of_each_signature() {
 
 /// Returns a test without the lines that identify a build.
 fn without_build(test: &str) -> Vec<&str> {
-    const BUILD: [&str; 10] = [
+    const BUILD: [&str; 11] = [
+        "release",
         "program",
         "commit",
         "dirty",

@@ -8,7 +8,8 @@ fn toy_double_vote_26_t1() {
     seedfast::replay_bundle(
         &seedfast_scenarios::all(),
         r#"
-format = 9
+format = 10
+release = "0.3.0"
 scenario = "toy"
 seed = 26
 plan_hash = "461f453658eb468a"

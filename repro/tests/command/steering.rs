@@ -2,7 +2,7 @@
 
 use crate::cluster_file::in_directory;
 use crate::fakes::Scratch;
-use crate::recording::pins::programs::assert_replay_pinned;
+use seedfast_testkit::pins::assert_replay_pinned;
 
 /// The last of three servers leads.
 const SERVERS: &str = r#"
@@ -185,6 +185,6 @@ fn stored_strikes_replay_and_newer_ones_are_refused() {
     let sentences =
         ["db-0 is reset", "a request is lost", "a reply is lost", "each by up to 50 ms", "a long outage"];
     check(&scratch, "replay c.toml 3.repro --verbose --kind fault", 0, &sentences);
-    assert_replay_pinned("steering/strikes-1.repro", &in_directory(&scratch, "replay c.toml 1.repro"));
-    assert_replay_pinned("steering/strikes-2.repro", &in_directory(&scratch, "replay c.toml 3.repro"));
+    assert_replay_pinned("steering/strikes-1.repro", &in_directory(&scratch, "replay c.toml 1.repro").out);
+    assert_replay_pinned("steering/strikes-2.repro", &in_directory(&scratch, "replay c.toml 3.repro").out);
 }

@@ -2,9 +2,10 @@
 
 use crate::cluster_file::in_directory;
 use crate::fakes::{Scratch, read_text};
-use crate::recording::pins::programs::{assert_regression_pinned, assert_replay_pinned};
+use crate::recording::pins::programs::assert_regression_pinned;
 use crate::requests::{item_subjects, strings};
 use seedfast_core::random::Random;
+use seedfast_testkit::pins::assert_replay_pinned;
 use serde_json::Value;
 
 const STORE: &str = "server.store = { command = 'python3 -S store.py', files = 'store.py' }";
@@ -431,7 +432,7 @@ fn a_stored_bundle_with_a_held_reply_keeps_its_finding() {
     scratch.put("b.repro", include_str!("../campaigns/held-reply.repro"));
     let replay = in_directory(&scratch, "replay b.repro").exits(1);
     replay.prints("2 != 1");
-    assert_replay_pinned("campaigns/held-reply.repro", &replay);
+    assert_replay_pinned("campaigns/held-reply.repro", &replay.out);
 }
 
 #[test]

@@ -4,10 +4,10 @@ use crate::common::{run, run_plan};
 use seedfast_core::NodeId;
 use seedfast_core::journal::Layout;
 use seedfast_scenarios::efficacy::REFUSAL;
-use seedfast_scenarios::library::{BIT_ROT, EVERYTHING};
+use seedfast_scenarios::library::BIT_ROT;
 use seedfast_scenarios::paxos_scene::{device_of, format_of};
 use seedfast_scenarios::sampler::{MILLI, SECOND, Sketch, media};
-use seedfast_sim::{Cut, Effect, Fault, Loss, Outcome, Place, Scenario, Target, World};
+use seedfast_sim::{Cut, Effect, Fault, Loss, Outcome, Place, Target, World};
 
 fn count(outcome: &Outcome, effect: &str) -> u64 {
     outcome.effects.get(effect).copied().unwrap_or(0)
@@ -24,15 +24,6 @@ fn seeds_clear_pages_refuse_devices_and_die_of_latent_poison() {
         let seeds = outcomes.iter().filter(|outcome| count(outcome, effect) > 0).count();
         assert!(seeds >= 5, "{effect}: {seeds} of 60");
     }
-}
-
-#[test]
-fn every_drawn_lasting_read_error_poisons_pages() {
-    let plans = (0..200).flat_map(|seed| [BIT_ROT.plan(seed), EVERYTHING.plan(seed)]);
-    let is_lasting = |fault: &Fault| matches!(fault, Fault::Unreadable { lasts: None, .. });
-    let struck = plans.filter(|plan| plan.schedule.faults.iter().any(|timed| is_lasting(&timed.fault)));
-    let has_pages: Vec<bool> = struck.map(|plan| plan.schedule.disk.poisons_pages).collect();
-    assert!(has_pages.len() > 50 && !has_pages.contains(&false), "{has_pages:?}");
 }
 
 /// Poisons the pages at the offsets that `places` returns in a short run without snapshots. Returns how many were

@@ -71,17 +71,7 @@ impl Schedule {
     pub fn edit(&mut self, edit: impl FnOnce(&mut Schedule)) {
         self.list_limits();
         edit(self);
-        self.use_page_poison();
         self.gather_limits();
-    }
-
-    /// Sets [`Disk::poisons_pages`](crate::Disk::poisons_pages) in a new schedule that has a lasting read error.
-    pub fn use_page_poison(&mut self) {
-        let is_lasting = |fault: &Fault| matches!(fault, Fault::Unreadable { lasts: None, .. });
-        self.disk.poisons_pages |= self.faults.iter().any(|timed| {
-            is_lasting(&timed.fault)
-                || timed.fault.strike().is_some_and(|strike| strike.effect.parts().iter().any(is_lasting))
-        });
     }
 
     /// Moves the limits of each rule of triggers among the faults, to the instant at which the rule ends. The run stays the same.

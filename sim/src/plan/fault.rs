@@ -1,6 +1,7 @@
 //! Questions about the faults that are not plain.
 
 use super::ProgramFault;
+use super::description::{FaultDescription, FaultOnset};
 use crate::deviation::Deviation;
 use crate::schedule::{Fault, Nanos, Timed};
 use crate::strike::triggers::TriggerRule;
@@ -14,6 +15,15 @@ impl Timed {
 }
 
 impl Fault {
+    /// Whether it decides the fate of messages or writes when those are issued, or is a group of such faults.
+    #[doc(hidden)]
+    pub fn is_condition(&self) -> bool {
+        match self.effect() {
+            Some(group) if group.is_group() => group.parts().iter().all(Fault::is_condition),
+            _ => FaultDescription::of(self).onset == FaultOnset::Condition,
+        }
+    }
+
     /// Whether it is neither a strike, nor a deviation, nor a fault of a program.
     pub fn is_plain(&self) -> bool {
         !matches!(self, Self::Strike(_) | Self::Deviation { .. } | Self::Program { .. })

@@ -49,10 +49,6 @@ pub struct Disk {
     /// `disk-degrade` has no effect.
     #[serde(default, skip_serializing_if = "Atlas::is_default")]
     pub atlas: Atlas,
-    /// Whether a lasting read error of NVM poisons whole pages, as under Linux. Without this it strikes lines, which stores
-    /// heal, as in the plans of releases up to 0.1.7. Only the value in the schedule's `disk` counts.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub poisons_pages: bool,
 }
 
 /// Model of what the processor's caches leave behind when NVM loses its power. Data that were flushed and fenced are
@@ -146,7 +142,6 @@ impl Disk {
         misdirected: 0,
         caches: Caches::Relaxed8,
         atlas: Atlas::Minority,
-        poisons_pages: false,
     };
 
     /// A good solid-state disk: 20 to 60 microseconds per write, 60 to 150 per sync, and no stalls.

@@ -305,7 +305,7 @@ impl StorageModel {
 
     /// Whether a lasting read error of this device is a poisoned page.
     fn has_page_poison(&self, n: usize, d: usize) -> bool {
-        self.disk.poisons_pages && self.nodes[n].devices[d].geometry().media == Media::Nvm
+        self.nodes[n].devices[d].geometry().media == Media::Nvm
     }
 
     /// Chooses the blocks that damage strikes, if there are any and the atlas allows it.

@@ -48,10 +48,6 @@ pub struct TriggerRule {
     /// Whether its maximum number of strikes grows with the time, so that it lasts to the end of a long run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_renewed: bool,
-    /// Whether no trigger fires in the instant in which its latest strike takes effect. A list of strikes cannot keep the
-    /// order of two strikes in one instant.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_spaced: bool,
     /// Selects the classes of events that are armed.
     pub salt: u32,
     /// The share of the classes that are armed.

@@ -6,7 +6,7 @@ use seedfast_worker::watchdog::watch;
 use std::time::Duration;
 
 pub(crate) use seedfast_worker::watchdog::{
-    DIAGNOSIS_SLOWDOWN, SUSPENDED, TICK, WaitClock, is_overdue, stretched, within_watchdog,
+    DIAGNOSIS_SLOWDOWN, SUSPENDED, TICK, WaitClock, is_overdue, stretched,
 };
 
 /// Runs `work` on a thread of its own, so that a turn that loops forever does not block the program. Returns `None` if

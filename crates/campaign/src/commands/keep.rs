@@ -30,7 +30,6 @@ pub(crate) fn keep(
         // The plan is for the nodes of the former cluster, whose programs may be gone by now.
         let scenario = scenarios::of_bundle(scenarios, &bundle)
             .or_else(|_| scenarios::find(scenarios, &bundle.scenario))?;
-        let bundle = bundle.with_its_clocks(scenario);
         let directory = own.map_or_else(|| regression::directory_of(scenario.name()), Path::to_owned);
         let case = Trial { seed: bundle.seed, plan: bundle.plan.clone() };
         let mut regression = Regression::new(scenario, kind.name.clone(), case);

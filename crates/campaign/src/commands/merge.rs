@@ -61,16 +61,9 @@ pub(crate) fn merge(
     let is_lacking = merged.conclusion.has_held() && !is_complete && !options.partial;
     let has_shards = merged.parts.iter().any(|part| part.kept.span().shard != Shard::WHOLE);
     let has_seeds = merged.conclusion.findings.total.seeds > 0;
-    merged.conclusion.strictness = if options.ci.strict {
-        Strictness::Strict
-    } else if has_seeds && !merged.parts.iter().any(|part| part.kept.counts_warnings()) {
-        Strictness::Lenient
-    } else if has_shards && is_complete {
-        // Shards leave the warnings that they can have by chance to the sum of all.
-        Strictness::Strict
-    } else {
-        Strictness::Campaign
-    };
+    // Shards leave the warnings that they can have by chance to the sum of all.
+    let is_strict = options.ci.strict || (has_shards && is_complete);
+    merged.conclusion.strictness = if is_strict { Strictness::Strict } else { Strictness::Campaign };
     if !has_seeds {
         merged.conclusion.warn_of_no_seeds("allow the parts more time with --for");
     }

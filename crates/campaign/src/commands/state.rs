@@ -51,8 +51,10 @@ const FORMAT_WITH_COSTS: &str = "seedfast campaign, format 7";
 /// The format whose failures have bundles of format 8.
 const FORMAT_WITH_UPGRADES: &str = "seedfast campaign, format 8";
 /// The format whose failures have their plans as bundles write them, and may have `lacks_new_process`.
-/// It adds `canaries` and the `rules` of evidence, and its warnings count without `strict`.
-const NEWEST_FORMAT: &str = "seedfast campaign, format 9";
+/// It adds `canaries` and the `rules` of evidence.
+const FORMAT_WITH_CANARIES: &str = "seedfast campaign, format 9";
+/// The format whose failures have bundles of format 10.
+const NEWEST_FORMAT: &str = "seedfast campaign, format 10";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A save takes at most one part in this number of the campaign's time.
@@ -168,8 +170,10 @@ impl SavedCampaign {
             tally.canaries.is_some()
                 || tally.evidence.subjects().values().any(|subject| !subject.rules().is_empty())
         });
-        let format = if !self.sums.signatures.is_empty() || has_warnings || has_canaries_or_rules {
+        let format = if !self.sums.signatures.is_empty() {
             NEWEST_FORMAT
+        } else if has_warnings || has_canaries_or_rules {
+            FORMAT_WITH_CANARIES
         } else if has_costs {
             FORMAT_WITH_COSTS
         } else if !self.behaviours.is_empty() {
@@ -186,11 +190,6 @@ impl SavedCampaign {
             FORMAT
         };
         format.clone_into(&mut self.format);
-    }
-
-    /// Whether its warnings count without `strict`. A release that wrote an older format held in spite of them.
-    pub(crate) fn counts_warnings(&self) -> bool {
-        self.format == NEWEST_FORMAT
     }
 
     /// Names the files of common scenarios that `other` had in another version.
@@ -235,13 +234,14 @@ impl SavedCampaign {
             FORMAT_WITH_BEHAVIOURS,
             FORMAT_WITH_COSTS,
             FORMAT_WITH_UPGRADES,
+            FORMAT_WITH_CANARIES,
             NEWEST_FORMAT,
         ]
         .contains(&head.format.as_str())
         {
             let format = head.format;
             return Err(wrong(format!(
-                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 9; use the build that wrote it"
+                "it is `{format}`, this build reads `{FORMAT}` and formats 2 to 10; use the build that wrote it"
             )));
         }
         let mut kept: SavedCampaign =

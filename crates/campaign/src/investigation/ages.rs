@@ -32,8 +32,8 @@ pub(super) fn describe(plan: &Plan) -> Vec<String> {
 
 /// Returns for each of its ages the statement that rules it out. A shrunk plan has only the ages that its failure needs.
 pub(super) fn advice(plan: &Plan) -> Vec<String> {
-    // Only the seeds of a `Protocol` draw ages, and a script has chosen its own.
-    if !plan.has(&PlanKey::EndsReady) || plan.has(&PlanKey::Directed) {
+    // Only the seeds of a `Protocol` draw ages, and only their plans have a timeout.
+    if !plan.has(&PlanKey::TimeoutMillis) {
         return Vec::new();
     }
     let violated = ClusterAssumption::ALL.iter().filter(|assumption| assumption.is_violated_by(plan));

@@ -70,8 +70,8 @@ fn calm_network(network: &Network) -> Network {
 }
 
 fn calm_disk(disk: &Disk) -> Disk {
-    let Disk { write_min, write_max, sync_min, sync_max, caches, atlas, poisons_pages, .. } = *disk;
-    Disk { write_min, write_max, sync_min, sync_max, caches, atlas, poisons_pages, ..Disk::default() }
+    let Disk { write_min, write_max, sync_min, sync_max, caches, atlas, .. } = *disk;
+    Disk { write_min, write_max, sync_min, sync_max, caches, atlas, ..Disk::default() }
 }
 
 /// Whether an entry is a repair, as a saved game has them. Cancelling it would bring a fault back.

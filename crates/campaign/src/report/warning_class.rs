@@ -26,8 +26,6 @@ pub(crate) enum WarningClass {
 /// Which classes of warnings make a result doubtful.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Strictness {
-    /// No warning counts, so that a stored campaign of a release up to 0.1.7 keeps its verdict.
-    Lenient,
     /// For a part of a campaign, such as a shard or one replayed seed.
     Part,
     Campaign,

@@ -112,7 +112,6 @@ pub(crate) fn plan(scenario: &dyn Scenario, seed: u64) -> Result<Plan, UserError
     let mut plan = drawn.map_err(|panic| panicked(scenario, seed, "drew its plan", &panic))?;
     // A schedule that comes straight from a `FaultMix` lists its limits.
     plan.schedule.gather_limits();
-    plan.schedule.use_page_poison();
     Ok(plan)
 }
 

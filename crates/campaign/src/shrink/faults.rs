@@ -246,7 +246,7 @@ pub(crate) fn networks(network: &Network) -> Vec<Network> {
 /// Returns calmer devices than `disk`, the calmest first. Caches and the atlas stay those of the run or become the
 /// usual ones.
 pub(crate) fn disks(disk: &Disk) -> Vec<Disk> {
-    let calm = Disk { poisons_pages: disk.poisons_pages, ..super::case::calm_disk() };
+    let calm = super::case::calm_disk();
     let (caches, atlas) = (disk.caches, disk.atlas);
     let no = |change: fn(&mut Disk)| changed(disk, change);
     let timed = |write: u64, sync: u64| Disk {

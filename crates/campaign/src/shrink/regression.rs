@@ -47,10 +47,8 @@ pub fn judge_bundle(scenarios: &[&'static dyn Scenario], text: &str) -> Result<O
     bundle.plan.schedule.check().map_err(|why| {
         UserError::new(format!("the bundle's plan cannot be run: {why}; correct it by hand"))
     })?;
-    let bundle = bundle.with_its_clocks(scenario);
-    let plan = bundle.plan.clone();
     Nesting::Ordinary
-        .enter(|| execute::execute(&mut World::new(), scenario, bundle.seed, &plan, &mut NoTrace))
+        .enter(|| execute::execute(&mut World::new(), scenario, bundle.seed, &bundle.plan, &mut NoTrace))
 }
 
 /// Returns the source text of a test that contains the bundle.

@@ -9,8 +9,9 @@
 //! kind of the failure, 7 the typed plan, and 8 upgrades, ages, lies, duplicates and faults at time zero. Format 9 hashes
 //! the plan as it is written. It adds `has_judge` to the verdict, faults of the kind `branch`, `is_spaced` to triggers,
 //! `groups_exits` to the label of a request, `poisons_pages` to the disk, and further numbers of a plan, whose names begin with `seedfast-`.
-//! The plan of a cluster from an earlier bundle or regression gets `seedfast-tolerates-panics-until`, so that no panic ends
-//! its run before the stored failure. That of a protocol gets `seedfast-deep-values`.
+//! Format 10 adds `release`, and has no setting that selects the behaviour of an earlier release.
+//!
+//! A bundle of any format runs under the present engine, with every judge. Its trace binds only the release that wrote it.
 
 pub(crate) mod legacy;
 mod sentence;
@@ -36,7 +37,9 @@ pub use crate::store::inputs::ScenarioInputs;
 pub use crate::store::rate::FailureRate;
 
 /// The format that this build writes. It also reads those of all earlier builds.
-pub const FORMAT: i64 = 9;
+pub const FORMAT: i64 = 10;
+/// The release of this build.
+pub(crate) const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The first format in which the name of a user's judge differs from an equal one of the engine.
 const FORMAT_WITH_MARKED_NAMES: i64 = 10;
 
@@ -47,6 +50,9 @@ const FORMAT_WITH_MARKED_NAMES: i64 = 10;
 pub struct Bundle {
     /// The format of the file that it was read from, or else [`FORMAT`].
     pub format: i64,
+    /// The release of Seedfast that ran the seed, or the range of those that may have written an early format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
     /// The scenario's name.
     pub scenario: String,
     /// The seed of all random draws that the plan does not determine.
@@ -153,6 +159,8 @@ pub(crate) fn has_judge(evidence: &Evidence, judge: Option<&str>) -> bool {
 #[derive(Serialize)]
 struct HeadText<'a> {
     format: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    release: Option<&'a str>,
     scenario: &'a str,
     seed: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -197,6 +205,7 @@ impl Bundle {
         plan.schedule.gather_limits();
         Ok(Bundle {
             format: FORMAT,
+            release: Some(RELEASE.to_owned()),
             explored: None,
             scenario: scenario.to_owned(),
             seed,
@@ -320,6 +329,7 @@ impl Bundle {
     pub(crate) fn text_titled(&self, title: &str, name: &str) -> Result<String, UserError> {
         let head = HeadText {
             format: FORMAT,
+            release: self.release.as_deref(),
             scenario: &self.scenario,
             seed: self.seed,
             explored: self.explored,
@@ -421,6 +431,11 @@ impl Bundle {
             Some(identity) => FailureKind::of_identity(identity),
             None => sentence::kind(invariant.as_ref()?, what.as_deref().unwrap_or_default()),
         })
+    }
+
+    /// Returns the release that ran the seed, unless it is that of this build.
+    pub(crate) fn other_release(&self) -> Option<&str> {
+        self.release.as_deref().filter(|release| *release != RELEASE)
     }
 
     /// Whether the scenario, the seed or the plan was changed after the bundle had been written.

@@ -9,16 +9,15 @@
 //!
 //! Bundles of formats 7 and 8 show the typed plan, but have the hash of this form. It is serialised only to check such hashes.
 
-use seedfast_sim::sorting::CollectTree;
+use super::numbered_plan::{NamedNumbers, NumberedPlan};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{
-    Clock, CommandReceiver, Disk, Fault, Nanos, Network, Plan, PlanKey, Rdma, Schedule, Timed, Turns,
-    stored_command, stored_fault, stored_strike, upgrade_faults,
+    Clock, CommandReceiver, Disk, Fault, Nanos, Network, Plan, Rdma, Schedule, Timed, Turns, stored_command,
+    stored_fault, stored_strike, upgrade_faults,
 };
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
-use std::collections::BTreeMap;
 
 /// The last version of the table of a strike.
 const VERSION: u64 = 3;
@@ -29,7 +28,7 @@ const KIND: &str = "strike";
 #[serde(deny_unknown_fields)]
 pub struct LegacyPlan {
     #[serde(default)]
-    workload: BTreeMap<String, u64>,
+    workload: NamedNumbers,
     schedule: LegacySchedule,
 }
 
@@ -75,7 +74,7 @@ struct StrikeTable {
 
 impl LegacyPlan {
     /// Returns the form of a plan that a bundle of format 7 or 8 has hashed.
-    pub fn of(plan: &Plan) -> Self {
+    pub(super) fn of(plan: &NumberedPlan) -> Self {
         let mut own = plan.schedule.clone();
         own.list_limits();
         let entry = |Timed { at, fault }| LegacyEntry { at, fault: stored_fault(&fault) };
@@ -93,12 +92,15 @@ impl LegacyPlan {
             clocks: own.clocks,
             faults: own.faults.into_iter().map(entry).collect(),
         };
-        let workload = plan.workload.iter().map(|(key, value)| (key.to_string(), *value)).collect_map();
-        LegacyPlan { workload, schedule }
+        LegacyPlan { workload: plan.numbers.clone(), schedule }
     }
 
-    /// Returns the plan of the same run.
+    /// Returns the plan that comes closest to its run.
     pub fn into_plan(self) -> Plan {
+        self.into_numbered().to_plan()
+    }
+
+    pub(super) fn into_numbered(self) -> NumberedPlan {
         let LegacyPlan { workload, schedule: own } = self;
         let schedule = Schedule {
             nodes: own.nodes,
@@ -114,8 +116,7 @@ impl LegacyPlan {
             clocks: own.clocks,
             faults: own.faults.into_iter().map(|LegacyEntry { at, fault }| Timed { at, fault }).collect(),
         };
-        let workload = workload.iter().map(|(name, value)| (PlanKey::named(name), *value)).collect_map();
-        let mut plan = Plan { workload, schedule };
+        let mut plan = NumberedPlan { numbers: workload, schedule };
         let receiver = if plan.has_programs() { CommandReceiver::Kernel } else { CommandReceiver::Process };
         upgrade_faults(&mut plan.schedule, receiver);
         plan
@@ -144,7 +145,6 @@ fn version_of(strike: &PlannedStrike) -> Option<u64> {
             if rule.limits.is_empty()
                 && rule.timeout.is_none()
                 && !rule.is_renewed
-                && !rule.is_spaced
                 && !rule.prefers_short_timers =>
         {
             3

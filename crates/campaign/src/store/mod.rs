@@ -10,7 +10,7 @@
 //!
 //! | field | meaning |
 //! |---|---|
-//! | `format`, `scenario` | the version; and the scenario's name |
+//! | `format`, *`release`*, `scenario` | the version of the format; the release of Seedfast that wrote the file; and the scenario's name |
 //! | `seed` | determines all draws that the plan leaves open, such as each message's latency |
 //! | `plan_hash` | a hash of scenario, seed and the text that Seedfast writes for the plan. After an edit, `replay` warns that the recorded verdict does not apply |
 //! | *`[verdict]`* | the `invariant` that broke, `what` was seen, the time `at`, the `trace_hash` and the number of `events`; the kind follows from `[verdict.failure]` |
@@ -34,7 +34,7 @@
 //! |---|---|
 //! | `nodes`, `clients`, `end` | their numbers, together at most 64; the latest end of the run |
 //! | `network` | the behaviour of each link |
-//! | `disk` | the times `write_min`, `write_max`, `sync_min` and `sync_max`; the probabilities *`stall`* (up to *`stall_max`* longer), *`sync_failure`, `write_error`, `no_space`, `read_error`, `lost_write`* and *`misdirected`*; *`caches`*, *`atlas`* and *`poisons_pages`* |
+//! | `disk` | the times `write_min`, `write_max`, `sync_min` and `sync_max`; the probabilities *`stall`* (up to *`stall_max`* longer), *`sync_failure`, `write_error`, `no_space`, `read_error`, `lost_write`* and *`misdirected`*; *`caches`* and *`atlas`* |
 //! | `turns` | *`burst`*, the probability that a burst stays open, for up to *`burst_max`* and 64 inputs |
 //! | *`rdma`* | the *`timeout`* of a write; the probabilities of its *`failure`* and of an *`unflushed`* region; *`flush_max`*; the *`receives`* of a connection |
 //! | *`clock`* | an array, by node, of *`monotonic_offset`, `wall_offset`* and *`drift`* |
@@ -68,14 +68,13 @@
 //! messages and writes can hold anything that a program has read.
 //!
 //! After a difference, `replay` exits with 3 if the build, the files and the processor are the same, or with `--check`.
+//! It also does so if another release wrote the bundle, and the failure has vanished.
 
 pub mod bundle;
-mod caught_panics;
-mod deep_values;
-mod excused_panics;
 pub(crate) mod inputs;
 pub(crate) mod legacy_plan;
 mod local_copies;
+pub(crate) mod numbered_plan;
 pub(crate) mod old_subjects;
 pub(crate) mod origin;
 pub(crate) mod other_failures;
@@ -86,7 +85,6 @@ pub(crate) mod regression_directories;
 mod replaced;
 pub mod scenario_files;
 pub(crate) mod scenarios;
-mod still_clocks;
 pub(crate) mod target;
 pub(crate) mod written_plan;
 pub(crate) mod written_times;

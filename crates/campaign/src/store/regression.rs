@@ -31,11 +31,12 @@ use crate::run::known::short_id;
 use crate::run::relatives::{FailureRelatives, RunRelation};
 use crate::run::trial::Trial;
 use crate::run::{execute, variation};
-use crate::store::bundle::{Bundle, legacy, located, plan_hash, unwritable};
+use crate::store::bundle::{Bundle, located, plan_hash, unwritable};
 use crate::store::legacy_plan::LegacyPlan;
+use crate::store::numbered_plan::{NamedNumbers, NumberedPlan};
+use crate::store::scenario_files;
 use crate::store::written_plan::{self, WrittenPlan};
-use crate::store::{caught_panics, deep_values, excused_panics, scenario_files};
-use seedfast_sim::{Nanos, Plan, Scenario, Schedule};
+use seedfast_sim::{Nanos, Plan, PlanKey, Scenario, Schedule};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -47,8 +48,10 @@ const EXTENSION: &str = "regression";
 const FIRST_FORMAT: &str = "seedfast regression, format 1";
 /// The format that adds `unshrunk` and `search`, and writes plans as bundles do.
 const FORMAT_WITH_SEARCH: &str = "seedfast regression, format 2";
-/// The format that this build writes: the same, with the faults and the settings of a bundle of format 8.
-const FORMAT: &str = "seedfast regression, format 3";
+/// The same, with the faults and the settings of a bundle of format 8 or 9.
+const FORMAT_WITH_UPGRADES: &str = "seedfast regression, format 3";
+/// The format that this build writes: the same, with the settings of a bundle of format 10.
+const FORMAT: &str = "seedfast regression, format 4";
 /// Maximum number of words of the kind in the name of a file, and of characters of each.
 const NAME_WORDS: usize = 6;
 const WORD_LENGTH: usize = 20;
@@ -133,10 +136,7 @@ impl Bundle {
     /// Whether its rate of variations is that of these relatives. After an edit of the timers, a seed draws another plan.
     pub(crate) fn has_measured(&self, relatives: &FailureRelatives) -> bool {
         let stored = self.inputs.as_ref().and_then(|inputs| inputs.unshrunk_hash.clone());
-        let Trial { seed, plan } = &relatives.unshrunk;
-        stored.is_some()
-            && (stored == relatives.unshrunk_hash()
-                || stored == legacy::hash("", *seed, &LegacyPlan::of(plan)))
+        stored.is_some() && stored == relatives.unshrunk_hash()
     }
 
     /// Returns the relatives of its failure, unless that is one of programs, whose runs are too slow for a search.
@@ -155,7 +155,9 @@ impl Bundle {
 }
 
 impl Regression {
-    pub(crate) fn new(scenario: &dyn Scenario, kind: String, Trial { seed, plan }: Trial) -> Self {
+    pub(crate) fn new(scenario: &dyn Scenario, kind: String, Trial { seed, mut plan }: Trial) -> Self {
+        // The bundle of an early release may have an excuse, but a lasting test needs every judge.
+        plan.remove(&PlanKey::PanicsExcusedUntil);
         let name = scenario.name();
         let warm_up = variation::warm_up(scenario);
         let failure = RegressionOrigin {
@@ -286,51 +288,35 @@ impl Regression {
         let text = decode(bytes).map_err(|why| why.to_string())?;
         let invalid = |error: toml::de::Error| damaged(located(&error, &text));
         let format = toml::from_str::<AnyFile>(&text).map_err(invalid)?.failure.format;
-        match format.as_str() {
+        let regression = match format.as_str() {
             FIRST_FORMAT => Self::of_file(toml::from_str(&text).map_err(invalid)?, |plan: LegacyPlan| {
-                let plan = plan.into_plan();
-                plan.schedule.check().map(|()| plan)
-            })
-            .map_err(damaged),
-            FORMAT_WITH_SEARCH | FORMAT => {
-                Self::of_file(toml::from_str(&text).map_err(invalid)?, |plan: WrittenPlan| {
-                    plan.into_plan().and_then(|plan| plan.schedule.check().map(|()| plan))
+                Ok(upgraded(&plan.into_numbered()))
+            }),
+            FORMAT_WITH_SEARCH | FORMAT_WITH_UPGRADES => {
+                Self::of_file(toml::from_str(&text).map_err(invalid)?, |plan: WrittenPlan<NamedNumbers>| {
+                    Ok(upgraded(&plan.into_numbered()?))
                 })
-                .map_err(damaged)
             }
-            _ => Err(format!(
-                "it is `{format}`, and this build reads up to `{FORMAT}`; use the build that wrote it"
-            )),
-        }
+            FORMAT => Self::of_file(toml::from_str(&text).map_err(invalid)?, <WrittenPlan>::into_plan),
+            _ => {
+                return Err(format!(
+                    "it is `{format}`, and this build reads up to `{FORMAT}`; use the build that wrote it"
+                ));
+            }
+        };
+        regression.map_err(damaged)
     }
 
-    fn of_file<P>(file: RegressionFile<P>, checked: fn(P) -> Result<Plan, String>) -> Result<Self, String> {
-        let mut search = match (file.unshrunk, file.search) {
+    fn of_file<P>(file: RegressionFile<P>, read: fn(P) -> Result<Plan, String>) -> Result<Self, String> {
+        let checked = |plan| read(plan).and_then(|plan| plan.schedule.check().map(|()| plan));
+        let search = match (file.unshrunk, file.search) {
             (Some(plan), Some(WrittenSearch { unshrunk_seed: seed, runs })) => {
                 Some(RegressionSearch { unshrunk: Trial { seed, plan: checked(plan)? }, runs })
             }
             (None, None) => None,
             _ => return Err("it has only one of [unshrunk] and [search]".to_owned()),
         };
-        let mut plan = checked(file.plan)?;
-        // The case may stem from an exploration, but the unshrunk plan is that of a seed, and shows which checks seeds had.
-        if caught_panics::predates_check(search.as_ref().map_or(&plan, |search| &search.unshrunk.plan)) {
-            caught_panics::tolerate(&mut plan);
-            if let Some(search) = &mut search {
-                caught_panics::tolerate(&mut search.unshrunk.plan);
-            }
-        }
-        deep_values::keep_in_regression(&mut plan);
-        if let Some(search) = &mut search {
-            deep_values::keep_in_regression(&mut search.unshrunk.plan);
-        }
-        // Released builds wrote the regressions of clusters only in the first format.
-        excused_panics::tolerate_in_regression(
-            &mut plan,
-            &file.failure.kind,
-            file.failure.format == FIRST_FORMAT,
-        );
-        Ok(Regression { plan, search, failure: file.failure })
+        Ok(Regression { plan: checked(file.plan)?, search, failure: file.failure })
     }
 
     /// Returns the case as it was kept.
@@ -375,6 +361,15 @@ impl Regression {
         }
         Ok(variation::completed(scenario, &case))
     }
+}
+
+/// Returns the plan of a regression up to format 3. Up to release 0.1.7, every protocol had `deep_values`.
+fn upgraded(stored: &NumberedPlan) -> Plan {
+    let mut plan = stored.to_plan();
+    if stored.is_of_early_protocol() {
+        plan.set(PlanKey::DeepValues, 0);
+    }
+    plan
 }
 
 /// Adapts a schedule to nodes that were added or reordered. Returns whether that is possible.

@@ -8,7 +8,7 @@ use crate::base::user_error::UserError;
 use crate::base::{parameters, seeds};
 use crate::run::execute;
 use crate::run::failure_kind::FailureKind;
-use crate::store::bundle::{Bundle, SavedVerdict};
+use crate::store::bundle::{Bundle, RELEASE, SavedVerdict};
 use crate::store::origin::RunOrigin;
 use crate::store::{scenario_files, scenarios};
 use seedfast_sim::{Plan, PlanKey, Scenario};
@@ -123,14 +123,16 @@ fn of_bundle(scenario: &'static dyn Scenario, bundle: Bundle, what: &str) -> Res
     bundle.plan.schedule.check().map_err(|why| {
         UserError::new(format!("{what}: its plan cannot be run: {why}; correct it by hand"))
     })?;
-    let bundle = bundle.with_its_clocks(scenario);
     Ok(ReplayTarget { scenario, seed: bundle.seed, plan: bundle.plan.clone(), bundle: Some(bundle) })
 }
 
 /// Prints in which parts the build and the files of a bundle differ from those here, and whether the bundle was edited.
 /// Returns these parts.
 pub(crate) fn warn(scenario: &dyn Scenario, bundle: &Bundle, console: &mut Console<'_>) -> Vec<String> {
-    let of_build = BuildIdentity::current().differences(&bundle.build);
+    let mut of_build = BuildIdentity::current().differences(&bundle.build);
+    if let Some(release) = bundle.other_release() {
+        of_build.insert(0, format!("release {release} there, {RELEASE} here"));
+    }
     let of_files = bundle.inputs.as_ref().map_or_else(Vec::new, |inputs| inputs.differences(scenario));
     let stored = parameters::without_secrets(&bundle.scenario);
     let is_changed = [scenario.name(), &parameters::redacted(scenario.name())]

@@ -14,7 +14,8 @@
 //! ]
 //! ```
 
-use super::written_times::{with_units, without_units};
+use super::numbered_plan::{NamedNumbers, NumberedPlan, SWITCH_FIELDS, is_setting, remove_switches};
+use super::written_times::{scalars, with_units, without_units};
 use crate::base::exact_time::{TIME_UNITS, TimeUnit, exact_down_to};
 use crate::base::layout;
 use seedfast_sim::sorting::SharedSort;
@@ -54,13 +55,33 @@ pub(super) fn serialize<S: Serializer>(plan: &Plan, to: S) -> Result<S::Ok, S::E
 fn table_of(plan: &Plan) -> Value {
     let (parameters, settings): (PlanNumbers, PlanNumbers) =
         plan.workload.clone().into_iter().partition(|(key, _)| matches!(key, PlanKey::Parameter(_)));
-    let mut table = json!({ "schedule": with_units(&plan.schedule, with_unit) });
-    for (name, numbers) in [("parameters", parameters), ("settings", settings)] {
-        if !numbers.is_empty() {
-            table[name] = json!(numbers);
+    table_of_parts(json!(parameters), json!(settings), &plan.schedule)
+}
+
+fn table_of_parts(parameters: Value, settings: Value, schedule: &Schedule) -> Value {
+    let mut table = json!({ "schedule": with_units(schedule, with_unit) });
+    for (name, part) in [("parameters", parameters), ("settings", settings)] {
+        if part != json!({}) {
+            table[name] = part;
         }
     }
     table
+}
+
+/// Returns the text that a bundle of format 9 has hashed. `stored` is the table from which the plan was read.
+pub(super) fn numbered_text(plan: &NumberedPlan, stored: &Value) -> Result<String, toml::ser::Error> {
+    let (settings, parameters): (NamedNumbers, NamedNumbers) =
+        plan.numbers.clone().into_iter().partition(|(name, _)| is_setting(name));
+    let mut table = table_of_parts(json!(parameters), json!(settings), &plan.schedule);
+    for (pointer, value) in scalars(stored, "") {
+        if let Some((place, name)) = pointer.rsplit_once('/')
+            && SWITCH_FIELDS.contains(&name)
+            && let Some(Value::Object(fields)) = table.pointer_mut(place)
+        {
+            fields.insert(name.to_owned(), value.clone());
+        }
+    }
+    layout::table("plan", &InReadingOrder(&table))
 }
 
 struct InReadingOrder<'a>(&'a Value);
@@ -103,14 +124,14 @@ fn nanos_of(time: &str) -> Option<serde_json::Number> {
     serde_json::Number::from_i128(format!("{whole}{fraction:0<places$}").parse().ok()?)
 }
 
-/// A plan as it is read.
+/// A plan as it is read. Its format determines the type of its settings.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct WrittenPlan {
+pub(super) struct WrittenPlan<S = PlanNumbers> {
     #[serde(default)]
-    parameters: PlanNumbers,
+    parameters: NamedNumbers,
     #[serde(default)]
-    settings: PlanNumbers,
+    settings: S,
     schedule: WrittenSchedule,
 }
 
@@ -130,45 +151,72 @@ struct WrittenFault {
 }
 
 fn read_fault<'de, D: Deserializer<'de>>(from: D) -> Result<Timed, D::Error> {
-    let fields = Map::deserialize(from)?.into();
+    let mut fields = Map::deserialize(from)?.into();
+    remove_switches(&mut fields);
     let fields = without_units(&fields, Timed::each_time, nanos_of).map_err(D::Error::custom)?;
     serde_json::from_value(fields).map_err(Error::custom)
 }
 
 impl WrittenPlan {
     pub(super) fn into_plan(self) -> Result<Plan, String> {
-        let WrittenPlan { mut parameters, mut settings, schedule: WrittenSchedule { fault, world } } = self;
+        let WrittenPlan { parameters, mut settings, schedule } = self;
         if let Some(key) = settings.keys().find(|key| matches!(key, PlanKey::Parameter(_))) {
+            return Err(unknown_setting(&key.to_string()));
+        }
+        settings.extend(parameters.into_iter().map(|(name, value)| (name.into(), value)));
+        let plan = Plan::new(schedule.into_schedule()?, settings);
+        check_receivers(&plan.schedule, plan.has_programs()).map(|()| plan)
+    }
+}
+
+impl WrittenPlan<NamedNumbers> {
+    pub(super) fn into_numbered(self) -> Result<NumberedPlan, String> {
+        let WrittenPlan { mut parameters, mut settings, schedule } = self;
+        if let Some(name) = settings.keys().find(|name| !is_setting(name)) {
+            return Err(unknown_setting(name));
+        }
+        if let Some(name) = parameters.keys().find(|name| settings.contains_key(*name)) {
             return Err(format!(
-                "Seedfast has no setting `{key}`: correct it, or move it to [plan.parameters]"
+                "`{name}` is in [plan.settings] and in [plan.parameters]: remove one of them"
             ));
         }
-        if let Some(key) = parameters.keys().find(|key| settings.contains_key(key)) {
-            return Err(format!(
-                "`{key}` is in [plan.settings] and in [plan.parameters]: remove one of them"
-            ));
-        }
-        let mut schedule = read_world(world).map_err(|why| format!("[plan.schedule]: {why}"))?;
-        schedule.faults = fault.into_iter().map(|fault| fault.timed).collect();
+        parameters.append(&mut settings);
+        let plan = NumberedPlan { numbers: parameters, schedule: schedule.into_schedule()? };
+        check_receivers(&plan.schedule, plan.has_programs()).map(|()| plan)
+    }
+}
+
+fn unknown_setting(name: &str) -> String {
+    format!("Seedfast has no setting `{name}`: correct it, or move it to [plan.parameters]")
+}
+
+impl WrittenSchedule {
+    fn into_schedule(self) -> Result<Schedule, String> {
+        let mut schedule = read_world(self.world).map_err(|why| format!("[plan.schedule]: {why}"))?;
+        schedule.faults = self.fault.into_iter().map(|fault| fault.timed).collect();
         // Listed among the faults, an invalid limit would pass for a fault of its own.
         if schedule.has_triggers() {
             schedule.check()?;
         }
-        parameters.append(&mut settings);
-        let plan = Plan::new(schedule, parameters);
-        let of_program = plan.schedule.faults.iter().find(|timed| timed.fault.program().is_some());
-        match of_program.filter(|_| !plan.has_programs()) {
-            Some(timed) => Err(format!(
-                "the fault at {} needs a program, and this plan is for a protocol: choose another `kind`",
-                exact_down_to(TimeUnit::Nanos, timed.at.into())
-            )),
-            None => Ok(plan),
-        }
+        Ok(schedule)
+    }
+}
+
+/// Checks that only a plan for programs has the faults of programs.
+fn check_receivers(schedule: &Schedule, has_programs: bool) -> Result<(), String> {
+    match schedule.faults.iter().find(|timed| !has_programs && timed.fault.program().is_some()) {
+        Some(timed) => Err(format!(
+            "the fault at {} needs a program, and this plan is for a protocol: choose another `kind`",
+            exact_down_to(TimeUnit::Nanos, timed.at.into())
+        )),
+        None => Ok(()),
     }
 }
 
 fn read_world(fields: Map<String, Value>) -> Result<Schedule, String> {
-    let world = without_units(&fields.into(), Schedule::each_time, nanos_of)?;
+    let mut table = fields.into();
+    remove_switches(&mut table);
+    let world = without_units(&table, Schedule::each_time, nanos_of)?;
     // Serde does not name the field whose value is wrong.
     for (name, value) in world.as_object().into_iter().flatten() {
         let mut alone = json!(Schedule::default());
@@ -181,7 +229,6 @@ fn read_world(fields: Map<String, Value>) -> Result<Schedule, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::written_times::scalars;
 
     fn fault_of(table: &str) -> Result<Timed, String> {
         toml::from_str::<WrittenFault>(&format!("at = '1s'\n{}", table.replace("; ", "\n")))

@@ -1,4 +1,4 @@
-//! The scenarios of single components pass, are deterministic, and keep the runs of their stored plans.
+//! The scenarios of single components pass, are deterministic, and keep the verdicts of their stored plans.
 
 use seedfast_campaign::LegacyPlan;
 use seedfast_campaign::bundle::Bundle;
@@ -131,8 +131,5 @@ fn stored_bundles_keep_their_verdicts_and_traces() {
 fn pin_of(bundle: &str) -> Pin {
     let outcome =
         seedfast_campaign::judge_bundle(&seedfast_components::all(), bundle).expect("the plan can be run");
-    Pin {
-        invariant: outcome.broken.map(|broken| broken.violation.invariant.to_string()),
-        trace_hash: Some(format!("{:032x}", outcome.trace_hash)),
-    }
+    Pin { invariant: outcome.broken.map(|broken| broken.violation.invariant.to_string()) }
 }

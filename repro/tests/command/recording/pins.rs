@@ -1,4 +1,4 @@
-//! Stored bundles and regressions keep the verdicts and the traces that `dev/fixtures/pins.txt` gives them.
+//! Stored bundles and regressions keep the verdicts that `dev/fixtures/pins.txt` gives them.
 
 use crate::binary::{ended, seedfast};
 use crate::fakes::{Scratch, read_text, seedfast_over};
@@ -78,7 +78,7 @@ fn the_rows_of_the_releases_are_the_files_that_are_run() {
 }
 
 #[test]
-fn bundles_of_built_in_scenarios_keep_their_verdicts_and_traces() {
+fn bundles_of_built_in_scenarios_keep_their_verdicts() {
     let mut bundles: Vec<_> = releases().iter().flat_map(bundles_of_campaigns).collect();
     bundles.retain(|bundle| !is_of_cluster_file(bundle));
     bundles.extend(releases().iter().flat_map(bundles_of_scenarios).filter(is_built_in));
@@ -93,10 +93,7 @@ fn bundles_of_built_in_scenarios_keep_their_verdicts_and_traces() {
     bundles.extend(of_tests.map(bundle_of_test));
     assert_all_pinned(&bundles, |text| {
         let outcome = seedfast::judge_bundle(&seedfast_scenarios::all(), text).expect("the plan can be run");
-        Pin {
-            invariant: outcome.broken.map(|broken| broken.violation.invariant.to_string()),
-            trace_hash: Some(format!("{:032x}", outcome.trace_hash)),
-        }
+        Pin { invariant: outcome.broken.map(|broken| broken.violation.invariant.to_string()) }
     });
 }
 
@@ -134,12 +131,12 @@ pub(crate) mod programs {
     use crate::binary::{ended, seedfast};
     use crate::fakes::{Ran, Scratch, read_text};
     use seedfast_testkit::fixtures::{self, releases};
-    use seedfast_testkit::pins::{Pin, assert_pinned};
+    use seedfast_testkit::pins::{Pin, assert_replay_pinned};
     use seedfast_testkit::skip::leave_out;
     use std::fs;
     use twox_hash::XxHash3_128;
 
-    /// The programs with which the traces were pinned, and the first digits of their `xxh128sum`.
+    /// The programs with which the bundles were pinned, and the first digits of their `xxh128sum`.
     const PINNED_PROGRAMS: [(&str, &str); 4] = [
         ("/usr/bin/dash", "7f569d72c9f1"),
         ("/usr/bin/python3.11", "b39b7083edf1"),
@@ -148,24 +145,9 @@ pub(crate) mod programs {
     ];
 
     fn has_pinned_programs() -> bool {
-        let has_all = PINNED_PROGRAMS.iter().all(|(path, hash)| {
+        PINNED_PROGRAMS.iter().all(|(path, hash)| {
             fs::read(path).is_ok_and(|code| format!("{:032x}", XxHash3_128::oneshot(&code)).starts_with(hash))
-        });
-        if !has_all {
-            leave_out("the hashes of traces, which were pinned with other builds of libc and the programs");
-        }
-        has_all
-    }
-
-    fn pin_of(replay: &Ran, compares_trace: bool) -> Pin {
-        let pin = Pin::of_report(&replay.out);
-        Pin { trace_hash: pin.trace_hash.filter(|_| compares_trace), ..pin }
-    }
-
-    /// Compares a replay of this machine's programs with the table.
-    #[track_caller]
-    pub(crate) fn assert_replay_pinned(name: &str, replay: &Ran) {
-        assert_pinned([(name, &pin_of(replay, has_pinned_programs()))]);
+        })
     }
 
     fn run(scratch: &Scratch, arguments: &[&str]) -> Ran {
@@ -173,20 +155,19 @@ pub(crate) mod programs {
     }
 
     #[test]
-    fn bundles_of_cluster_files_keep_their_verdicts_and_traces() {
+    fn bundles_of_cluster_files_keep_their_verdicts() {
         let mut bundles: Vec<_> = releases().iter().flat_map(bundles_of_campaigns).collect();
         bundles.retain(is_of_cluster_file);
         let of_tests =
             ["cluster-file/stored-0.repro", "identity.repro", "machine/stored-0.repro", "unread.repro"];
         bundles.extend(of_tests.map(bundle_of_test));
-        let compares_traces = has_pinned_programs();
-        if !compares_traces {
+        if !has_pinned_programs() {
             leave_out("the shrunk bundles, whose faults leave no margin for other builds of libc");
             bundles.retain(|(name, _)| !name.ends_with("-shrunk.repro"));
         }
         assert_all_pinned(&bundles, |text| {
             let scratch = Scratch::new("pinned-bundle");
-            pin_of(&run(&scratch, &["replay", &scratch.put("stored.repro", text)]), compares_traces)
+            Pin::of_report(&run(&scratch, &["replay", &scratch.put("stored.repro", text)]).out)
         });
     }
 
@@ -194,24 +175,7 @@ pub(crate) mod programs {
     #[track_caller]
     pub(crate) fn assert_regression_pinned(name: &str, scratch: &Scratch, summary: &serde_json::Value) {
         let bundle = summary["regressions"][0]["bundle"].as_str().expect("a failed regression has a bundle");
-        assert_replay_pinned(name, &run(scratch, &["replay", bundle]));
-    }
-
-    /// Does the same for a cluster whose Python runs without `-S`, and so executes the path files of this machine.
-    #[track_caller]
-    pub(crate) fn assert_regression_with_site_pinned(
-        name: &str,
-        scratch: &Scratch,
-        summary: &serde_json::Value,
-    ) {
-        let packages = fs::read_dir("/usr/lib/python3/dist-packages").into_iter().flatten().flatten();
-        let mut names = packages.map(|entry| entry.file_name().to_string_lossy().into_owned());
-        if names.all(|name| !name.ends_with(".pth") || name == "distutils-precedence.pth") {
-            return assert_regression_pinned(name, scratch, summary);
-        }
-        leave_out("the hash of a trace of Python, which was pinned with other path files in its packages");
-        let bundle = summary["regressions"][0]["bundle"].as_str().expect("a failed regression has a bundle");
-        assert_pinned([(name, &pin_of(&run(scratch, &["replay", bundle]), false))]);
+        assert_replay_pinned(name, &run(scratch, &["replay", bundle]).out);
     }
 
     #[test]

@@ -203,7 +203,6 @@ impl Sketch {
             faults: self.faults,
             ..Schedule::default()
         };
-        schedule.use_page_poison();
         let bound = Deadlines::of(&config, &schedule, &self.workload).converged(self.workload.commands);
         schedule.end = self.heal + self.workload.after_heal_millis * MILLI + 2 * bound.as_nanos() + SECOND;
         Plan { workload: self.workload.to_plan(), schedule }

@@ -27,7 +27,10 @@ pub(super) fn has_only_poison(schedule: &Schedule) -> bool {
         Fault::DiskDegrade { disk, .. } => corrupts(disk),
         _ => false,
     };
-    schedule.disk.poisons_pages && !corrupts(&schedule.disk) && !schedule.faults.iter().any(may_corrupt)
+    let is_poison = |timed: &Timed| matches!(timed.fault, Fault::Unreadable { lasts: None, .. });
+    schedule.faults.iter().any(is_poison)
+        && !corrupts(&schedule.disk)
+        && !schedule.faults.iter().any(may_corrupt)
 }
 
 /// I19: a start clears every poisoned page, or refuses the device as damaged. No store heals a page, so one that is

@@ -82,7 +82,6 @@ pub(crate) fn fixed(
         )));
     }
     let scenario = scenarios::find(scenarios, &bundle.scenario)?;
-    let bundle = bundle.with_its_clocks(scenario);
     if options.rate.or(bundle.rate).is_some_and(|rate| !rate.is_valid()) {
         let file = options.bundle.display();
         return Err(UserError::new(format!(

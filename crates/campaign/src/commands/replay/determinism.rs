@@ -11,7 +11,7 @@ use crate::run::events::Descriptions;
 use crate::run::execute;
 use crate::run::replayed::Replayed;
 use crate::run::rerun::{self, Difference, Mismatch, Reference, Subject};
-use crate::store::bundle::SavedVerdict;
+use crate::store::bundle::{Bundle, SavedVerdict};
 use crate::store::recorded::Comparison;
 use crate::store::target::ReplayTarget;
 use seedfast_sim::trace::NoTrace;
@@ -80,11 +80,9 @@ pub(super) fn explain_difference(
         || format!("  the first event that differs is unknown: {why_unknown}\n"),
         |difference| report::difference(&difference, console.paint()),
     );
-    if case
-        .bundle
-        .as_ref()
-        .is_some_and(|bundle| BuildIdentity::current().differences(&bundle.build).is_empty())
-    {
+    let release = case.bundle.as_ref().and_then(Bundle::other_release);
+    let is_same_build = |bundle: &Bundle| BuildIdentity::current().differences(&bundle.build).is_empty();
+    if release.is_none() && case.bundle.as_ref().is_some_and(is_same_build) {
         let files = differences.join("\n    ");
         console.print(&format!(
             "\n{shown}\n  this run is reproducible, so the difference comes from:\n    {files}\n"
@@ -95,6 +93,14 @@ pub(super) fn explain_difference(
             "\n{shown}\n  this build is reproducible, so the difference comes from the build\n  to replay the failure, check out the code that recorded it; to check a fix, use `fixed`\n"
         ),
     )?;
+    if let Some(release) = release {
+        let is_new_failure = verdict.invariant.is_none() && replayed.outcome.broken.is_some();
+        let judge =
+            if is_new_failure { format!(", which may lack the judge `{here}`") } else { String::new() };
+        console.print(&format!(
+            "  written by   release {release}{judge}; only that release repeats its run exactly\n"
+        ))?;
+    }
     if let Some(checkout) = case.bundle.as_ref().and_then(|bundle| bundle.build.checkout()) {
         console.print(&format!("  it was       {checkout}\n"))?;
     }

@@ -277,12 +277,20 @@ fn run_and_report(
     if let Some(mismatch) = &mismatch {
         console.print(&format!("\n{}", report::mismatch(mismatch, paint, again)))?;
     }
+    // Within one release, an edit of the user's has removed the failure. Between two, the engine may have.
+    let is_lost = vanished_failure(case, &replayed).is_some()
+        && case.bundle.as_ref().is_some_and(|bundle| bundle.other_release().is_some());
     let exit_code = match replayed.outcome.failed_check() {
-        _ if mismatch.is_some() || (options.check && is_another_build_s) => 3,
+        _ if mismatch.is_some() || is_lost || (options.check && is_another_build_s) => 3,
         Some(FailureName::Nondeterminism) => 3,
         check => u8::from(check.is_some()),
     };
     Ok(ReplayResult { exit_code, replayed: Some(replayed), mismatch })
+}
+
+/// Returns the invariant that broke in the run of the bundle, if this run has ended without any failure.
+fn vanished_failure<'a>(case: &'a ReplayTarget, replayed: &Replayed) -> Option<&'a str> {
+    recorded(case).filter(|_| !replayed.is_cut && replayed.outcome.broken.is_none())?.invariant.as_deref()
 }
 
 /// Prints the last line and returns the exit code, if a signal has arrived.
@@ -366,6 +374,13 @@ pub(crate) fn summary(
                 text.extend(account.lines(most).into_iter().map(|line| line + "\n"));
             }
             text.push('\n');
+        }
+        None if let Some(invariant) = vanished_failure(case, replayed) => {
+            let _ = writeln!(text, "{}  {}, seed {seed}\n", paint.bad("NOT REPRODUCED"), scenario.name());
+            let _ = writeln!(
+                text,
+                "  not shown    the failure that the bundle recorded ({invariant}); its bug may still be there"
+            );
         }
         None => {
             let _ = writeln!(text, "{}  {}, seed {seed}{cut}\n", paint.good("HELD"), scenario.name());

@@ -74,7 +74,7 @@ fn invalid_bundles_are_rejected_with_one_sentence() {
         ("<html>".to_owned(), "line 1"),
         (String::new(), "is not a valid bundle"),
         ("a = 1".to_owned(), "is not a valid bundle"),
-        (text.replace("format = 9", "format = 10"), "format 10, this build reads formats 1 to 9"),
+        (text.replace("format = 10", "format = 11"), "format 11, this build reads formats 1 to 10"),
         (text.replace("\"7ns\"", "\"7 days\""), "is \"7 days\": write a time in s, ms, us or ns"),
         (text.replace("nodes = 3", "nodes = 300"), "[plan.schedule]: `nodes`: invalid value"),
         (text.replace("plan.parameters", "plan.settings"), "Seedfast has no setting `commands`"),

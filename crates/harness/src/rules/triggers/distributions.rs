@@ -90,7 +90,6 @@ pub(super) fn late_copies(timeout: Nanos, draw: &mut Draw) -> TriggerRule {
 
 fn usual(actions: ActionSets, draw: &mut Draw) -> TriggerRule {
     TriggerRule {
-        is_spaced: true,
         ticks: draw.one_of(&[1, 4, 10, 20]),
         salt: draw.between(0, u32::MAX.into()) as u32,
         armed: draw.one_of(&[300_000, 300_000, 500_000, 500_000, 1_000_000]),

@@ -160,7 +160,7 @@ pub struct SupervisionRules {
 #[derive(Clone, Default)]
 pub struct FailureTolerance {
     pub allows_panics: bool,
-    /// The true time before which an executable may panic or fail an assertion, in the run of an earlier release's file.
+    /// The true time before which an executable may panic or fail an assertion.
     pub tolerates_panics_until: u64,
     /// Whether another judge decides if a program may keep failing. It is then only not restarted any more.
     pub allows_crash_loops: bool,

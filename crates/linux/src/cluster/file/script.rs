@@ -8,7 +8,7 @@ use super::values::{ParseResult, TomlEntry, suggestion};
 use crate::Cluster;
 use crate::cluster::plan::nanos;
 use seedfast_campaign::duration::parse_duration;
-use seedfast_campaign::{FaultWording, TimeUnit, exact_down_to, without_units};
+use seedfast_campaign::{FaultWording, TimeUnit, exact_down_to, is_switch, remove_switches, without_units};
 use seedfast_harness::sampler::environment::calm_disk;
 use seedfast_sim::sorting::{CollectTree, SharedSort};
 use seedfast_sim::strike::{OperatorAction, PlannedStrike, StrikeEffect};
@@ -141,7 +141,7 @@ pub(super) fn add(mut cluster: Cluster, table: TomlEntry<'_>) -> ParseResult<Clu
             "seed" => script.seed = Some(entry.number(0..=u64::MAX)?),
             "end" => script.end = Some(StepTime::read(entry)?),
             "numbers" => {
-                let numbers = entry.entries("{ ORDERS = 2 }")?.into_iter();
+                let numbers = entry.entries("{ ORDERS = 2 }")?.into_iter().filter(|one| !is_switch(one.key));
                 let numbers = numbers.map(|one| Ok((PlanKey::named(one.key), one.number(0..=u64::MAX)?)));
                 script.numbers = Some(numbers.collect::<ParseResult<_>>()?);
             }
@@ -163,6 +163,7 @@ pub(super) fn add(mut cluster: Cluster, table: TomlEntry<'_>) -> ParseResult<Clu
             key => {
                 let mut all = json!(script.surroundings);
                 all[key] = stored(entry, &hosts)?;
+                remove_switches(&mut all);
                 let all =
                     without_units(&all, Schedule::each_time, parse_time).map_err(|why| entry.mistake(why))?;
                 script.surroundings =
@@ -210,7 +211,9 @@ fn stored(entry: TomlEntry<'_>, hosts: &[String]) -> ParseResult<Value> {
 }
 
 fn read_fault(step: TomlEntry<'_>, hosts: &[String]) -> ParseResult<Fault> {
-    let mut fields = fields_of(stored(step, hosts)?);
+    let mut table = stored(step, hosts)?;
+    remove_switches(&mut table);
+    let mut fields = fields_of(table);
     fields.remove("at");
     if ["operator", "upgrade", "byzantine", "lie"].iter().any(|kind| fields["kind"] == *kind) {
         return Err(step.mistake("only a protocol has this kind of step: for a program, use an action"));

@@ -171,7 +171,7 @@ impl Cluster {
             }
             false => bytes.clone(),
         };
-        let mut environment = program.default_variables(plan, instance, &host, &container);
+        let mut environment = program.default_variables(instance, &host, &container);
         let stop_faults = self.stop_faults_file(program);
         environment.extend(stop_faults.iter().map(|(path, _)| ("ANTITHESIS_STOP_FAULTS", path.clone())));
         if program.role == ProgramRole::Judge {
@@ -272,7 +272,7 @@ impl Cluster {
             return Err("`boot_once` cannot be combined with `as_nodes_of`: remove one of them".into());
         }
         let ranges = self.ranges();
-        let is_own = |name: &PlanKey| ranges.contains_key(name) || *name == PlanKey::ToleratesPanicsUntil;
+        let is_own = |name: &PlanKey| ranges.contains_key(name) || *name == PlanKey::PanicsExcusedUntil;
         let (own, other) = plan.workload.clone().into_iter().partition(|(name, _)| is_own(name));
         let with = |numbers| Plan::new(plan.schedule.clone(), numbers);
         let (programs, scene) =
@@ -330,7 +330,7 @@ impl Cluster {
                 overtime: variant.overtime,
                 tolerance: FailureTolerance {
                     allows_panics: self.allows_panics,
-                    tolerates_panics_until: plan.get(&PlanKey::ToleratesPanicsUntil).unwrap_or_default(),
+                    tolerates_panics_until: plan.get(&PlanKey::PanicsExcusedUntil).unwrap_or_default(),
                     allows_crash_loops: self.outer.is_some(),
                 },
                 checks_wakeups: std::env::var_os("SEEDFAST_CHECK_WAKEUPS").is_some(),
@@ -400,7 +400,6 @@ impl Cluster {
         workload.extend(self.draw_preemption(&draws));
         workload.extend(self.draw_epilogue(&draws));
         workload.extend(self.workload_numbers());
-        workload.extend(self.revisions().map(|name| (name, 1)));
         for (name, range) in self.numbers.iter().filter(|(_, range)| !range.is_empty()) {
             let span = (range.end() - range.start()).min(u64::MAX - 1);
             workload.insert(PlanKey::named(name), range.start() + draws.of(name).between(0, span));

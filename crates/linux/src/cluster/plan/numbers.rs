@@ -1,31 +1,14 @@
 //! The settings and the parameters that the plans of a cluster have.
 
 use super::instances_key;
-use crate::cluster::{Cluster, ProgramSpec};
+use crate::cluster::Cluster;
 use crate::kernel::settings::switches::REACHES_WAKES;
-use crate::platform::ProgramMain;
 use seedfast_sim::sorting::CollectTree;
 use seedfast_sim::{Plan, PlanKey, PlanNumbers};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// The settings that are 1 in every drawn plan that they concern. A stored plan may lack them, and then keeps its run.
-pub(crate) const REVISIONS: [PlanKey; 3] =
-    [PlanKey::NamedTimeZone, PlanKey::VolumeWriters, PlanKey::StrictTests];
-
 impl Cluster {
-    /// Returns the [`REVISIONS`] that concern this cluster.
-    pub(super) fn revisions(&self) -> impl Iterator<Item = PlanKey> {
-        let is_executable = |program: &&ProgramSpec| matches!(program.main, ProgramMain::Executable(_));
-        let executables = || self.programs.iter().filter(is_executable);
-        let all = [
-            (PlanKey::NamedTimeZone, executables().next().is_some()),
-            (PlanKey::VolumeWriters, self.mounts().is_ok_and(|mounts| !mounts.shared.is_empty())),
-            (PlanKey::StrictTests, executables().any(|program| program.strict_arguments().is_some())),
-        ];
-        all.into_iter().filter_map(|(key, applies)| applies.then_some(key))
-    }
-
     /// Returns every number of the workload with its range.
     pub(super) fn ranges(&self) -> BTreeMap<PlanKey, RangeInclusive<u64>> {
         let openings = self.tests().openings.len() as u64;
@@ -43,7 +26,6 @@ impl Cluster {
             .chain(self.programs.iter().map(|program| (instances_key(program), 1..=program.instances.into())))
             .chain(self.workload_numbers().map(|(name, most)| (name, 1..=most)))
             .chain((openings > 0).then_some((PlanKey::TestTemplate, 0..=openings)))
-            .chain(self.revisions().map(|name| (name, 1..=1)))
             .collect_map()
     }
 
@@ -72,9 +54,8 @@ impl Cluster {
         let ranges = self.ranges();
         if let Some(name) = plan.workload.keys().find(|name| {
             !ranges.contains_key(*name)
-                && ![PlanKey::BootBeforeDamage, PlanKey::RecordTraffic, PlanKey::ToleratesPanicsUntil]
+                && ![PlanKey::BootBeforeDamage, PlanKey::RecordTraffic, PlanKey::PanicsExcusedUntil]
                     .contains(name)
-                && !REVISIONS.contains(name)
                 && !PlanKey::CHECKPOINT_TIMES.contains(name)
                 && !self.is_suite_number(name)
         }) {
@@ -90,8 +71,7 @@ impl Cluster {
                     PlanKey::OutlastClients,
                     PlanKey::ValueBits,
                 ]
-                .contains(name)
-                    || REVISIONS.contains(name),
+                .contains(name),
                 |value| range.contains(value),
             )
         }) {

@@ -5,13 +5,11 @@ use crate::cluster::ProgramSpec;
 use crate::kernel::settings::container::NodeContainer;
 use crate::kernel::{ANTITHESIS_DIRECTORY, ANTITHESIS_PATH, WORKING_DIRECTORY};
 use crate::platform::ProgramMain;
-use seedfast_sim::{Plan, PlanKey};
 use std::collections::BTreeMap;
 
 impl ProgramSpec {
     pub(super) fn default_variables(
         &self,
-        plan: &Plan,
         instance: u8,
         host: &str,
         container: &NodeContainer,
@@ -25,7 +23,7 @@ impl ProgramSpec {
         ]);
         let is_executable = matches!(self.main, ProgramMain::Executable(_));
         // Many runtimes accept only the name of a zone. Functions share one libc, which must not cache a zone's file.
-        let zone = if is_executable && plan.has(&PlanKey::NamedTimeZone) { "UTC" } else { "UTC0" };
+        let zone = if is_executable { "UTC" } else { "UTC0" };
         environment.extend(container.root.is_none().then(|| ("TZ", zone.to_owned())));
         environment
     }

@@ -9,7 +9,6 @@
 use crate::cluster::Cluster;
 use crate::cluster::plan::damage::has_damage;
 use crate::cluster::plan::nanos;
-use crate::cluster::plan::numbers::REVISIONS;
 use crate::cluster::run::scene::{ProgramScene, RunVariant};
 use crate::kernel::ClusterSettings;
 use crate::platform::{ProgramMain, leave_nodes};
@@ -76,8 +75,7 @@ impl Cluster {
     /// Returns a plan for the same instances, without faults and with the simplest numbers.
     pub(crate) fn calm_start_of(&self, plan: &Plan) -> Plan {
         let mut workload = self.calm_numbers();
-        workload.retain(|name, _| !REVISIONS.contains(name) || plan.workload.contains_key(name));
-        let is_kept = |name: &PlanKey| matches!(name, PlanKey::Instances(_) | PlanKey::ToleratesPanicsUntil);
+        let is_kept = |name: &PlanKey| matches!(name, PlanKey::Instances(_) | PlanKey::PanicsExcusedUntil);
         workload.extend(plan.workload.clone().into_iter().filter(|(name, _)| is_kept(name)));
         let end = nanos(self.times.warm_up) + nanos(self.faults.duration) + self.settle_time();
         Plan::new(Schedule { faults: Vec::new(), end, ..plan.schedule.clone() }, workload)

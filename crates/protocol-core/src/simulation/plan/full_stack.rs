@@ -5,8 +5,8 @@ use seedfast_harness::sampler::{Draw, SECOND};
 use seedfast_runtime::transport::Limits;
 use seedfast_sim::{Nanos, Plan, PlanKey};
 
-/// The value of [`PlanKey::FullStack`] from which the front end parks requests that wait. The plans of 0.1.6 have 1.
-pub(in crate::simulation) const WITH_PARKING: u64 = 2;
+/// The value of [`PlanKey::FullStack`] with the clients of the fast world.
+const WITH_SIMPLE_CLIENT: u64 = 2;
 /// The value from which the workload also uses the real client. Shrinking may lower it, because each value is a valid world.
 pub(in crate::simulation) const WITH_REAL_CLIENT: u64 = 3;
 /// The share of them whose disks have sectors of 4 KiB.
@@ -28,7 +28,7 @@ pub(super) fn draw(plan: &mut Plan, course: &SeedCourse<'_>, draw: &mut Draw) {
     }
     // Clients that wait for a failover direct each attempt, which no application can do.
     let has_real_client = !plan.has(&PlanKey::AwaitsFailover);
-    plan.set(PlanKey::FullStack, if has_real_client { WITH_REAL_CLIENT } else { WITH_PARKING });
+    plan.set(PlanKey::FullStack, if has_real_client { WITH_REAL_CLIENT } else { WITH_SIMPLE_CLIENT });
     // A user's size or format of a device was chosen for the usual sectors.
     let has_own_devices = planner.simulation.device_size.is_some()
         || planner.definition.groups.iter().any(|group| group.formatter.is_some());

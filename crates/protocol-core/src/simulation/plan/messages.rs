@@ -1,11 +1,10 @@
-//! What a plan decides about the messages of a protocol: their kinds, their limit, and how readily ordered links break.
+//! What a plan decides about the messages of a protocol: their limit, and how readily ordered links break.
 
 use super::course::SeedCourse;
 use crate::simulation::statements::ProtocolPlanner;
 use seedfast_harness::sampler::Draw;
 use seedfast_runtime::transport::Limits;
 use seedfast_sim::{Plan, PlanKey};
-use seedfast_worker::panics::quietly;
 
 /// The limit of messages is one of these multiples of the smallest. A batch exceeds a limit that one entry does not.
 const MESSAGE_FACTORS: [u64; 5] = [1, 1, 4, 16, 64];
@@ -13,16 +12,6 @@ const MESSAGE_FACTORS: [u64; 5] = [1, 1, 4, 16, 64];
 /// shortest ends before a message is resent, so that each loss breaks its link.
 const LINK_TIMEOUTS: [u64; 5] = [0, 0, SHORTEST_LINK_TIMEOUT, 200, 500];
 pub(in crate::simulation) const SHORTEST_LINK_TIMEOUT: u64 = 90;
-
-/// Kinds and their names are part of a trace, so only plans with these keys have the new ones. Bundles of 0.1.5 lack both.
-pub(super) fn set_kinds(planner: &ProtocolPlanner<'_>, plan: &mut Plan) {
-    let spec = &planner.simulation;
-    let needs_key = || quietly(|| (planner.definition.peer_shapes)().hides_its_kind()).unwrap_or(true);
-    if *spec.hides_kinds.get_or_init(needs_key) {
-        plan.set(PlanKey::InnerKinds, 0);
-    }
-    plan.set(PlanKey::NamesVariants, 0);
-}
 
 pub(super) fn draw_limit(plan: &mut Plan, course: &SeedCourse<'_>, draw: &mut Draw) {
     let smallest = course.planner.simulation.smallest_message_limit.unwrap_or(Limits::DEFAULT.frame);

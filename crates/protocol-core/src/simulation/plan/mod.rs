@@ -38,7 +38,7 @@ use situations::SITUATIONS;
 /// Number of operations in an exploration, whose size grows with each message.
 const EXPLORED_OPERATIONS: u64 = 4;
 
-/// Returns a number of a plan. Plans of earlier releases lack the later settings, so 0 stands for what those did.
+/// Returns a number of a plan.
 pub(super) fn number(plan: &Plan, key: PlanKey) -> u64 {
     plan.get(&key).unwrap_or_default()
 }
@@ -76,10 +76,6 @@ pub(super) fn draw(planner: &ProtocolPlanner<'_>, seed: u64) -> Plan {
         {
             add(&mut plan, &course, &mut draw);
         }
-    }
-    for key in [PlanKey::ConditionsFirst, PlanKey::EndsReady, PlanKey::StrictStorms, PlanKey::ComparesDigests]
-    {
-        plan.set(key, 0);
     }
     // Other judges than those of lines extend a run until they are satisfied.
     if !planner.simulation.processes.judges.is_empty() {
@@ -127,7 +123,6 @@ fn with_faults(course: &SeedCourse<'_>, search: Option<&ProtocolSearch<'_>>, see
     if course.spares.is_some() {
         plan.set(PlanKey::Founders, course.founders.into());
     }
-    messages::set_kinds(planner, &mut plan);
     if planner.has_deep_values() {
         plan.set(PlanKey::DeepValues, 0);
     }

@@ -1,6 +1,6 @@
 //! The course of a run: how long its phases last, how its clients behave, and how it ends.
 //!
-//! A seed draws these into numbers of its plan, and a scene reads them from there. A plan without them runs as in 0.1.5.
+//! A seed draws these into numbers of its plan, and a scene reads them from there.
 
 use super::full_stack::reconnection_time;
 use crate::simulation::statements::{SimulationSpec, nanos};

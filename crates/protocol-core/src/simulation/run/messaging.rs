@@ -7,6 +7,13 @@ use crate::simulation::statements::ProtocolPlanner;
 use seedfast_boundary::Duration;
 use seedfast_sim::{Plan, PlanKey};
 use seedfast_typed::{LINK_TIMEOUT, Nesting};
+use seedfast_worker::panics::quietly;
+
+/// Whether the first byte of a message is not its kind.
+pub(super) fn hides_kinds(planner: &ProtocolPlanner<'_>) -> bool {
+    let survey = || quietly(|| (planner.definition.peer_shapes)().hides_its_kind()).unwrap_or(true);
+    *planner.simulation.hides_kinds.get_or_init(survey)
+}
 
 /// Returns the definition for one run.
 pub(super) fn planned_definition(
@@ -20,8 +27,7 @@ pub(super) fn planned_definition(
                 .to_owned(),
         );
     }
-    definition.messaging.has_inner_kinds = plan.has(&PlanKey::InnerKinds);
-    definition.messaging.names_variants = plan.has(&PlanKey::NamesVariants);
+    definition.messaging.has_inner_kinds = hides_kinds(planner);
     if plan.has(&PlanKey::DeepValues) {
         definition.nesting = Nesting::Deep;
     }

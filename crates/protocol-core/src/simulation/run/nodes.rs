@@ -313,7 +313,8 @@ impl RunningNodes {
     /// Runs code of a node, notes its use of std, and judges a panic that it catches.
     #[inline]
     pub(super) fn watch_panics<T>(&self, node: NodeId, work: impl FnOnce() -> T) -> T {
-        let (result, failure) = self.host.panics.watch(node, || self.host.std_users.watch(node, work));
+        let host = &self.host;
+        let (result, failure) = host.panics.watch(node, &host.now, || host.std_users.watch(node, work));
         if let Some(failure) = failure {
             self.fail(node, failure);
         }

@@ -363,7 +363,8 @@ impl Scene for ProtocolScene {
             needs_time_of_turns: self.is_full_stack()
                 || self.has_own_judge
                 || self.lies.is_some()
-                || self.branches.is_some(),
+                || self.branches.is_some()
+                || self.running.host.panics.has_excuse(),
             checks_every_turn: true,
             storm_threshold: (!self.costs.allows_storms && !self.is_full_stack())
                 .then_some(StormThreshold::Strict),

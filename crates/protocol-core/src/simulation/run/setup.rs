@@ -11,14 +11,14 @@ use super::full_stack::{ClientLinks, SimulatedApplication};
 use super::host::LibraryHost;
 use super::judges::{RunningJudge, RunningJudges};
 use super::members::DecidedMembers;
-use super::messaging::{faulty_link_timeout, planned_definition};
+use super::messaging::{faulty_link_timeout, hides_kinds, planned_definition};
 use super::nodes::RunningNodes;
 use super::operator::operated_cluster;
 use super::scene::{ProtocolScene, extension};
 use super::slow_settings;
 use super::upgrade::assign_builds;
 use crate::simulation::plan::devices::geometry_of;
-use crate::simulation::plan::full_stack::{WITH_PARKING, WITH_REAL_CLIENT};
+use crate::simulation::plan::full_stack::WITH_REAL_CLIENT;
 use crate::simulation::plan::messages::message_limit;
 use crate::simulation::plan::phases::RunPhases;
 use crate::simulation::plan::restrictions::SeedRestrictions;
@@ -26,7 +26,7 @@ use crate::simulation::plan::untested::untested;
 use crate::simulation::plan::{existing_nodes, number};
 use crate::simulation::statements::ProtocolPlanner;
 use crate::{NodeConfig, NodeOrigin};
-use seedfast_boundary::{NodeId, PeerSet};
+use seedfast_boundary::{Instant, NodeId, PeerSet};
 use seedfast_harness::reporting::TimeScale;
 use seedfast_harness::sampler::Draws;
 use seedfast_harness::{FaultBudget, ValueOrder};
@@ -42,7 +42,9 @@ pub(in crate::simulation) fn protocol_scene(
     plan: &Plan,
     seed: u64,
 ) -> Result<ProtocolScene, String> {
-    LibraryHost::around(seed, plan.has(&PlanKey::StillClocks), |host| hosted_scene(planner, plan, seed, host))
+    // The first call runs code of the user's types, which must not count as a use of std by this run.
+    hides_kinds(planner);
+    LibraryHost::around(seed, |host| hosted_scene(planner, plan, seed, host))
 }
 
 fn hosted_scene(
@@ -74,9 +76,8 @@ fn hosted_scene(
     }
     let (nodes, founders) = (existing_nodes(plan), PeerSet::first(founders.into()));
 
-    let allows_caught_panics =
-        planner.definition.allows_caught_panics || plan.has(&PlanKey::AllowsCaughtPanics);
-    host.panics.are_failures.set(!allows_caught_panics);
+    host.panics.are_failures.set(!planner.definition.allows_caught_panics);
+    host.panics.excused_until.set(Instant::from_nanos(number(plan, PlanKey::PanicsExcusedUntil)));
     let judges = RunningJudges {
         of_states: spec.judges.iter().map(|(name, factory)| RunningJudge::new(name, factory)).collect(),
         specifications: spec.specifications.clone(),
@@ -84,7 +85,7 @@ fn hosted_scene(
     };
     let branches = RareBranches::of_run(plan, Draws::new(spec.processes.name, seed), phases.window);
     host.options.set(HostedRunOptions {
-        has_conditions_first: plan.has(&PlanKey::ConditionsFirst),
+        has_conditions_first: true,
         vacant_ids: plan.vacant_ids(),
         needs_final_time: judges.demands_readiness,
         has_rare_branches: branches.is_some(),
@@ -98,7 +99,6 @@ fn hosted_scene(
     ));
     assign_builds(planner, plan, seed, &running)?;
     running.inner.borrow_mut().max_message_delay = spec.max_message_delay();
-    running.inner.borrow_mut().parks_requests = number(plan, PlanKey::FullStack) >= WITH_PARKING;
     let linked_clients = if phases.is_full_stack { plan.schedule.clients } else { 0 };
     let links: Vec<_> =
         (0..linked_clients).map(|id| ClientLinks::new(ClientId(id), running.arrivals.clone())).collect();

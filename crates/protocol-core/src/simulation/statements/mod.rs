@@ -98,7 +98,7 @@ pub struct SimulationSpec {
     /// What a Byzantine node makes of its messages.
     pub lies: Option<LieMaker>,
     pub(in crate::simulation) pilot: PilotCache,
-    /// Whether the first byte of a message is not its kind, once a plan has needed that.
+    /// Whether the first byte of a message is not its kind, once a run has needed that.
     pub(in crate::simulation) hides_kinds: OnceLock<bool>,
     pub(in crate::simulation) pins: settings::PinnedSettings,
     /// The share of the seeds that run the full stack, if the user has set it.

@@ -41,8 +41,6 @@ struct KindWindow {
     held_back_in: u64,
     /// Number of requests that were parked since the last response, while every poll held back others.
     newly_parked: usize,
-    /// The number of the period of the last response.
-    responded_in: u64,
     /// Bytes of the largest recent response.
     largest: usize,
 }
@@ -73,12 +71,9 @@ pub(super) struct ResponseForecast {
     /// The limit for the bytes that one kind reserves, and also for those that clients have not read.
     budget: usize,
     kinds: Vec<KindWindow>,
-    pub(super) parks_requests: bool,
     poll: LastPoll,
     /// When parking makes room in a window that has held back a request in that poll.
     next_parking: Option<Instant>,
-    /// Number of periods that have begun.
-    period: u64,
     /// Bytes of responses that clients have not read.
     unread: usize,
     /// The most of them that may be responses to waiters. These were not paced, and hold back no request.
@@ -98,10 +93,8 @@ impl ResponseForecast {
         ResponseForecast {
             budget,
             kinds,
-            parks_requests: true,
             poll: LastPoll::default(),
             next_parking: None,
-            period: 0,
             unread: 0,
             unread_by_waiters: 0,
             unread_periods: 0,
@@ -114,9 +107,7 @@ impl ResponseForecast {
     #[inline]
     pub(super) fn admits(&mut self, request: &[u8]) -> bool {
         let index = usize::from(kind_of(request));
-        if self.parks_requests {
-            self.park(index);
-        }
+        self.park(index);
         let kind = &self.kinds[index];
         let awaits_readers =
             self.has_slow_readers() && self.unread_periods < READING_PERIODS && is_large(kind.largest);
@@ -165,9 +156,8 @@ impl ResponseForecast {
         let place = pending.iter().position(|request| request.sequence == sequence);
         let Some(request) = pending.remove(place.unwrap_or(0)) else { return };
         let kind = &mut self.kinds[usize::from(request.kind)];
-        kind.responded_in = self.period;
         kind.newly_parked = 0;
-        if self.parks_requests && kind.pending.has_expired(request.admitted_at, self.poll.now) {
+        if kind.pending.has_expired(request.admitted_at, self.poll.now) {
             self.unread_by_waiters += response.len();
         }
         kind.pending.note_response(request.admitted_at, self.poll.now);
@@ -201,7 +191,6 @@ impl ResponseForecast {
     /// Returns when [`advance`](Self::advance) is due, if the last poll has held back a request.
     pub(super) fn deadline(&mut self, now: impl Fn() -> Instant) -> Option<Instant> {
         let is_waiting = core::mem::take(&mut self.has_held_back);
-        self.period += u64::from(is_waiting && self.deadline.is_none());
         self.deadline = is_waiting.then(|| self.deadline.unwrap_or_else(|| now() + PERIOD));
         self.deadline.into_iter().chain(self.next_parking.take()).min()
     }
@@ -209,24 +198,8 @@ impl ResponseForecast {
     /// Begins a poll, at which all connections have `in_flight` requests.
     pub(super) fn advance(&mut self, now: Instant, in_flight: usize) {
         self.poll = LastPoll { number: self.poll.number + 1, now, in_flight };
-        if self.deadline.take_if(|deadline| *deadline <= now).is_none() {
-            return;
-        }
-        self.unread_periods += u32::from(self.has_slow_readers());
-        if !self.parks_requests {
-            self.widen();
-        }
-    }
-
-    /// Without parking: opens the windows that have had no response for a period.
-    fn widen(&mut self) {
-        for kind in &mut self.kinds {
-            // A process that responds is slow, and needs no further requests.
-            if kind.is_full() && kind.responded_in != self.period {
-                // The window only doubles, so that the responses after a short pause still fit into one turn.
-                kind.largest /= 2;
-                kind.resize(kind.window.max(2 * self.poll.in_flight), self.budget);
-            }
+        if self.deadline.take_if(|deadline| *deadline <= now).is_some() {
+            self.unread_periods += u32::from(self.has_slow_readers());
         }
     }
 }
@@ -247,31 +220,4 @@ fn sequence_of(response: &[u8]) -> u64 {
         }
     }
     sequence
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MIB: usize = 1 << 20;
-
-    fn pass_period(forecast: &mut ResponseForecast, meanwhile: impl FnOnce(&mut ResponseForecast)) {
-        let deadline = forecast.deadline(|| Instant::ZERO).expect("a request waits");
-        meanwhile(forecast);
-        forecast.advance(deadline, 1000);
-    }
-
-    #[test]
-    fn without_parking_a_full_window_holds_only_its_kind_and_opens_only_without_responses() {
-        let mut forecast = ResponseForecast { parks_requests: false, ..ResponseForecast::new(128 * MIB) };
-        let mut parked: VecDeque<_> = (0..100).map(|sequence| forecast.reserve(&[0], sequence)).collect();
-        assert!(!forecast.admits(&[0]));
-        pass_period(&mut forecast, |forecast| forecast.responded(&mut parked, &vec![0; MIB]));
-        assert!(forecast.admits(&[1]));
-        for _ in 0..2 {
-            assert!(!forecast.admits(&[0]));
-            pass_period(&mut forecast, |_| ());
-        }
-        assert!(forecast.admits(&[0]));
-    }
 }

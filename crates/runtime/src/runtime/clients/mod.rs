@@ -243,13 +243,6 @@ impl Clients {
     pub(crate) fn wake_all(&self) {
         self.0.borrow_mut().lines.iter_mut().for_each(ConnectionState::wake);
     }
-
-    /// Implements [`disable_parking`](crate::disable_parking).
-    pub(crate) fn disable_parking(&self) {
-        if let Some(forecast) = &mut self.0.borrow_mut().forecast {
-            forecast.parks_requests = false;
-        }
-    }
 }
 
 impl ClientTable {

@@ -364,7 +364,6 @@ impl OperationsDraft<'_> {
             lasts: window.end - window.start - MILLI,
             timeout: Some(self.timeout),
             is_renewed: true,
-            is_spaced: true,
             salt: self.draw.between(0, u32::MAX.into()) as u32,
             armed: self.draw.one_of(&[300_000, 500_000, 1_000_000]),
             interval,

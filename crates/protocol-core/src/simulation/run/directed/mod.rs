@@ -254,7 +254,6 @@ impl<S: TypedService> DirectedTest<S> {
         let mut plan = sample_plan(protocol, self.seed);
         plan.set(PlanKey::Directed, 1);
         plan.set(PlanKey::Founders, self.nodes.into());
-        plan.set(PlanKey::EndsReady, 0);
         if self.old_program.is_some() {
             plan.set(PlanKey::Rollout("directed".to_owned()), 0);
         }
@@ -274,8 +273,6 @@ impl<S: TypedService> DirectedTest<S> {
             protocol.simulation.max_message_delays.iter().copied().map(nanos).fold(LATENCY, Nanos::min);
         schedule.network = Network::between(latency.max(1), latency.max(1));
         schedule.disk = environment::calm_disk();
-        // The script may inject a read error later.
-        schedule.disk.poisons_pages = true;
         schedule.turns = Turns::default();
         Ok(plan)
     }

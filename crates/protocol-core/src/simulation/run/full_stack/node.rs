@@ -16,7 +16,7 @@ use seedfast_harness::assumptions::MAX_USUAL_UPTIME;
 use seedfast_runtime::runtime::drive::{self, DriveEnd, Ports, Stop, Tap, drive_wrapped};
 use seedfast_runtime::runtime::{Error, Membership, Runtime, Stream, accept, clients};
 use seedfast_runtime::transport::{Limits, MeshView};
-use seedfast_runtime::{disable_parking, open_without_registry, queue_overflows};
+use seedfast_runtime::{open_without_registry, queue_overflows};
 use seedfast_runtime_sim::{AsyncNode, SimListener, SimRuntime, keep_chunks_whole};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -123,9 +123,6 @@ async fn serve(
     seedfast_runtime::report_queues(&endpoint);
     stack::await_peers(&runtime, &endpoint.watch(), roster.members().without(node)).await;
 
-    if !protocol.nodes.inner.borrow().parks_requests {
-        disable_parking(&front_end.clients);
-    }
     let start = Start { incarnation, ..drive::start(&runtime, cluster, node, &endpoint, &devices) };
     let stop = Stop::default();
     let capacity = start.devices[0].capacity;

@@ -60,7 +60,7 @@ impl ClientRuntime for WorldRuntime {
     type Socket = WorldSocket;
     type Cipher = PlainCipher;
 
-    // No list of a seed spans two generations, so waiting would only change the traces of stored bundles.
+    // No list of a seed spans two generations, so there is nothing to wait for.
     const SURVEY_GRACE: Duration = Duration::ZERO;
 
     fn now(&self) -> Instant {

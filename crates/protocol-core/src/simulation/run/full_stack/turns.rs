@@ -16,9 +16,7 @@ pub(crate) struct InnerTurns {
     pub(crate) max_message_delay: Option<Nanos>,
     /// A sender and a receiver between which a full queue has dropped a message.
     pub(crate) overflow: Option<(NodeId, NodeId)>,
-    /// Whether the front ends park requests that wait, as they have since 0.1.7.
-    pub(crate) parks_requests: bool,
-    /// Whether they introduce their nodes, as the real client requires.
+    /// Whether the front ends introduce their nodes, as the real client requires.
     pub(crate) has_real_client: bool,
     /// With a maximum delay: when each message was last sent, by its sender, its receiver and its hash.
     sent: BTreeMap<(NodeId, NodeId, u64), Instant>,

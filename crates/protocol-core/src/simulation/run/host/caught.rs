@@ -1,7 +1,7 @@
 //! Panics that a node catches itself, as a runtime does for its tasks. They would otherwise go unnoticed.
 
 use super::lines::add_line;
-use seedfast_boundary::{NodeId, one_line};
+use seedfast_boundary::{Instant, NodeId, one_line};
 use seedfast_harness::reporting::{CAUGHT_PANIC_LEVEL, add_note};
 use seedfast_sim::evidence::Evidence;
 use seedfast_sim::{BTreeSet, FailureIdentity, FailureRecord, with_caught_panic};
@@ -12,6 +12,8 @@ use std::cell::{Cell, OnceCell, RefCell};
 pub(in crate::simulation) struct CaughtPanics {
     /// Whether they fail the seed. Otherwise they change neither its verdict nor its trace.
     pub(in crate::simulation) are_failures: Cell<bool>,
+    /// The true time before which they do not fail it nevertheless.
+    pub(in crate::simulation) excused_until: Cell<Instant>,
     /// The first of those that did not fail it, with its node.
     first: OnceCell<String>,
     excused: RefCell<BTreeSet<FailureIdentity>>,
@@ -23,10 +25,17 @@ impl CaughtPanics {
     pub(in crate::simulation) fn watch<T>(
         &self,
         node: NodeId,
+        now: &Cell<Instant>,
         work: impl FnOnce() -> T,
     ) -> (T, Option<FailureRecord>) {
         let (result, panic) = with_caught_panic(node, work);
-        (result, panic.and_then(|panic| self.judge_as(*panic, self.are_failures.get())))
+        let is_failure = || self.are_failures.get() && now.get() >= self.excused_until.get();
+        (result, panic.and_then(|panic| self.judge_as(*panic, is_failure())))
+    }
+
+    /// Whether the plan excuses early panics, so that the run has to keep the time.
+    pub(in crate::simulation) fn has_excuse(&self) -> bool {
+        self.excused_until.get() > Instant::ZERO
     }
 
     /// Returns the failure if such a panic is one in its build, and otherwise keeps it for a note.

@@ -45,12 +45,11 @@ impl LibraryHost {
     /// Creates a host, and a scene within it, because judges and workloads may use a library too.
     pub(in crate::simulation) fn around<T>(
         seed: u64,
-        are_clocks_still: bool,
         scene: impl FnOnce(Rc<Self>) -> Result<T, String>,
     ) -> Result<T, String> {
         #[cfg(unix)]
         crate::sys_overflow::name_overflows();
-        let thread = SeededThread::start(are_clocks_still)?;
+        let thread = SeededThread::start()?;
         if thread.is_none() {
             seedfast_harness::reporting::set_unseeded_std(OBSTACLE);
         }

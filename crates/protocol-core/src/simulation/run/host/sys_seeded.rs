@@ -28,15 +28,11 @@ use std::{mem, ptr};
 pub(super) const OBSTACLE: &str = "this program also links seedfast-host, or another `clock_gettime`";
 
 const NANOS: i64 = 1_000_000_000;
-/// The nanoseconds by which each reading moves clocks that are [still](SeedingState::are_clocks_still).
-const READING_NANOS: i64 = 1_000;
 
 /// What the functions of this module return on one thread.
 struct SeedingState {
     /// What the clocks read; `None` outside of a run.
     clocks: Cell<Option<Now>>,
-    /// Whether the clocks ignore simulated time, as real ones do during a run of a few milliseconds.
-    are_clocks_still: Cell<bool>,
     clock_readings: Cell<u64>,
     seed: Cell<u64>,
     /// The place of the keys of the next `RandomState`; null if it is unknown.
@@ -51,7 +47,6 @@ thread_local! {
     static STATE: SeedingState = const {
         SeedingState {
             clocks: Cell::new(None),
-            are_clocks_still: Cell::new(false),
             clock_readings: Cell::new(0),
             seed: Cell::new(0),
             hash_keys: Cell::new(ptr::null_mut()),
@@ -100,9 +95,7 @@ pub(super) fn reseed(seed: u64, now: Now) {
         if state.clocks.get().is_none() {
             return;
         }
-        if !state.are_clocks_still.get() {
-            state.clocks.set(Some(now));
-        }
+        state.clocks.set(Some(now));
         let mut random = Random::from_seed(seed);
         state.seed.set(random.next());
         state.write_hash_keys([random.next(), random.next()]);
@@ -199,21 +192,19 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, to: *mut libc::timesp
             return unsafe { real_clock_gettime(clock, to) };
         }
     };
-    let nanos = nanos.saturating_add(STATE.with(count_reading));
+    STATE.with(count_reading);
     // SAFETY: the caller passes a writable `timespec`.
     unsafe { to.write(libc::timespec { tv_sec: nanos.div_euclid(NANOS), tv_nsec: nanos.rem_euclid(NANOS) }) };
     0
 }
 
-/// Counts a reading of the clocks, and returns the nanoseconds to add to it.
-fn count_reading(state: &SeedingState) -> i64 {
+/// Counts a reading of the clocks.
+fn count_reading(state: &SeedingState) {
     #[cfg(feature = "tokio-node")]
     if crate::tokio_node::executor::is_scheduling() {
-        return 0;
+        return;
     }
     state.clock_readings.update(|readings| readings + 1);
-    // A loop that waits for a still clock has to end, as it did with a real one.
-    if state.are_clocks_still.get() { state.clock_readings.get() as i64 * READING_NANOS } else { 0 }
 }
 
 /// Tokio binds or connects a socket before it notices that it has no driver. So a simulated node would reach the real

@@ -9,7 +9,7 @@ pub(super) const OBSTACLE: &str = "that needs Linux on x86-64 or arm64";
 pub(super) enum NoThread {}
 
 impl NoThread {
-    pub(super) fn start(_: bool) -> Result<Option<Self>, String> {
+    pub(super) fn start() -> Result<Option<Self>, String> {
         Ok(None)
     }
 

@@ -79,6 +79,7 @@ pub(in crate::simulation) fn assign_builds(
         .and(planner.nodes_with_drawn_builds(all, running.members()));
     let mut link = ProgramLink::new(old.program.clone(), seed, running.host.clone());
     link.judges_caught_panics = running.host.panics.are_failures.get()
+        && !running.host.panics.has_excuse()
         && old.description.has(key::JUDGES_CAUGHT_PANICS)
         && !old.description.has(key::ALLOW_CAUGHT_PANICS);
     let mut judges = running.judges.borrow_mut();

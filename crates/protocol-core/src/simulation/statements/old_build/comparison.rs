@@ -53,7 +53,7 @@ impl TurnSupport for SimulationSpec {
     }
 
     fn host_run(&self, seed: u64, run: &mut dyn FnMut(NodeEnclosure<'_>)) -> Result<(), String> {
-        LibraryHost::around(seed, false, |host| {
+        LibraryHost::around(seed, |host| {
             run(&|node, create| {
                 let creation =
                     ProcessCreation { now: node.now, entropy: node.entropy, is_described: node.is_described };

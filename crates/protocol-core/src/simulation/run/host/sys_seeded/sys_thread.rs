@@ -20,7 +20,6 @@ use std::{mem, ptr, slice};
 #[derive(Clone, Copy, Default)]
 struct RunSources {
     clocks: Option<Now>,
-    are_clocks_still: bool,
     clock_readings: u64,
     seed: u64,
     hash_keys: [u64; 2],
@@ -34,7 +33,6 @@ impl RunSources {
             state.write_hash_keys(self.hash_keys);
             RunSources {
                 clocks: state.clocks.replace(self.clocks),
-                are_clocks_still: state.are_clocks_still.replace(self.are_clocks_still),
                 clock_readings: state.clock_readings.replace(self.clock_readings),
                 seed: state.seed.replace(self.seed),
                 hash_keys,
@@ -56,12 +54,12 @@ enum RunThread {
 
 impl SeededThread {
     /// Returns `None` if this program cannot seed anything.
-    pub(in crate::simulation::run::host) fn start(are_clocks_still: bool) -> Result<Option<Self>, String> {
+    pub(in crate::simulation::run::host) fn start() -> Result<Option<Self>, String> {
         if !is_linked() {
             return Ok(None);
         }
         let clocks = Some(Now { monotonic: Instant::ZERO, wall: WallTime(WALL_EPOCH) });
-        let sources = RunSources { clocks, are_clocks_still, ..RunSources::default() };
+        let sources = RunSources { clocks, ..RunSources::default() };
         let place = match BorrowedWorker::new(sources) {
             Some(worker) => RunThread::Borrowed(worker),
             None => RunThread::Dedicated(DedicatedThread::start(sources)?),
