@@ -30,6 +30,7 @@ mod explore;
 mod internals;
 mod investigation;
 pub mod jepsen;
+pub mod model;
 pub mod options;
 pub mod otlp;
 #[cfg(feature = "commands")]
@@ -63,7 +64,6 @@ pub use base::stack::STACK_BYTES;
 pub use base::status::{StatusEntry, pause_status};
 pub use base::user_error::FailedStart;
 pub use base::watchdog::guarded;
-pub use explain::faults::FaultWording;
 pub use explore::NumberedSchedules;
 pub use explore::census::{Census, CensusLevel};
 pub use explore::options::ExplorationBounds;
@@ -76,6 +76,7 @@ pub use internals::{
     before_deadline, drawn_plan, is_interrupted, load_scenario_file, set_deadline, with_listed_faults,
     without_advice,
 };
+pub use model::faults::FaultWording;
 pub use run::events::matches_words;
 pub use run::execute::{execute, run};
 pub use run::extra_runs::extra_run;
@@ -90,7 +91,7 @@ pub use seedfast_harness::reporting::{add_note, clipped, mismatch_advice};
 pub use seedfast_worker::watchdog::{DIAGNOSIS_SLOWDOWN, stretched};
 pub use show::otlp::file::{export_error, print_summary, write_traces};
 pub use show::otlp::masking::mask_value;
-pub use show::recorded::{DescribedEvent, recorded_page};
+pub use show::recorded::RecordedPicture;
 pub use store::legacy_plan::LegacyPlan;
 pub use store::numbered_plan::{is_switch, remove_switches};
 pub use store::other_failures::OtherFailures;

@@ -8,6 +8,7 @@ mod files;
 mod lines;
 mod other_build;
 mod otlp;
+mod reader;
 mod session;
 mod subject;
 mod watch;

@@ -332,7 +332,7 @@ impl<'a> RecordingReplay<'a> {
             if let RecordingEntry::Turn { now, input } = &record {
                 // A turn that was not compared had outputs here and none in the recording; the next step reports that.
                 if self.has_reached(self.replay.so_far().0, now.monotonic) && self.replay.compared() {
-                    // The export replays turn by turn, so the next call has to begin with this record.
+                    // Several recordings are read turn by turn, so the next call has to begin with this record.
                     self.ahead = Some(Ok(Some(record)));
                     return Ok(Ending::Stopped);
                 }

@@ -13,6 +13,8 @@ mod commands;
 mod connections;
 #[cfg(feature = "serve")]
 mod embedding;
+#[cfg(all(feature = "serve", feature = "recordings"))]
+mod equal_messages;
 #[cfg(feature = "serve")]
 mod identity;
 #[cfg(feature = "serve")]

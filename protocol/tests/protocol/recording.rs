@@ -21,7 +21,7 @@ const MILLISECOND: i64 = 1_000_000;
 /// Length of the head of a block.
 const HEAD: usize = 24;
 
-struct VectorSink<'a>(&'a mut Vec<u8>, u32);
+pub(crate) struct VectorSink<'a>(pub(crate) &'a mut Vec<u8>, pub(crate) u32);
 
 impl Sink for VectorSink<'_> {
     fn take(&mut self, block: &mut Vec<u8>) -> Result<(), RecordingEnd> {
@@ -92,7 +92,7 @@ fn with_header(recording: &[u8], header: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the data of the page that `show` wrote.
-fn page(site: &Site) -> Value {
+pub(crate) fn page(site: &Site) -> Value {
     let page = fs::read_to_string(site.path("tally-recordings.html")).unwrap();
     let data = page.split_once("id=\"data\"").unwrap().1.split(['>', '<']).nth(1).unwrap();
     let json = miniz_oxide::inflate::decompress_to_vec(&BASE64_STANDARD.decode(data).unwrap()).unwrap();

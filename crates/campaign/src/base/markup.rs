@@ -1,4 +1,4 @@
-//! Escapes text for XML and HTML.
+//! Escapes text for XML, HTML and JSON.
 
 /// Escapes text between elements, or in an attribute where white space does not matter. Characters that XML 1.0 cannot
 /// represent (a zero byte, the escape character of colours) are replaced.
@@ -24,4 +24,14 @@ pub(crate) fn content(text: &str) -> String {
 /// otherwise.
 pub(crate) fn attribute(text: &str) -> String {
     content(text).replace('\n', "&#10;").replace('\t', "&#9;")
+}
+
+/// A string with the quotes and the escapes of JSON.
+#[cfg_attr(test, derive(Debug, PartialEq))]
+pub(crate) struct JsonString(pub(crate) String);
+
+impl JsonString {
+    pub(crate) fn new(text: &str) -> Self {
+        JsonString(serde_json::to_string(text).expect("every string has a JSON form"))
+    }
 }

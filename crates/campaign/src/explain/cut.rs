@@ -4,10 +4,11 @@
 use super::programs::program_views;
 use super::{seconds, section};
 use crate::base::text::count;
-use crate::run::events::{self, Descriptions, EventFormatter};
+use crate::model::{self, Descriptions, MessageKind, ModelEvent, RunFact, RunMessage, TurnInput};
 use seedfast_sim::BTreeMap;
 use seedfast_sim::explanation::Explanation;
-use seedfast_sim::trace::{Actor, Event, EventKind, SendOutcome, TurnCause};
+use seedfast_sim::trace::Actor;
+use std::rc::Rc;
 
 /// A vector clock: for each node and client, the number of its inputs that happened before.
 type InputCounts = BTreeMap<Actor, u64>;
@@ -18,18 +19,13 @@ struct ActorState<'a> {
     clock: InputCounts,
     incarnation: u32,
     is_down: bool,
-    last_observation: Option<Event<'a>>,
+    last_observation: Option<ModelEvent<'a>>,
 }
 
 struct CutMessage<'a> {
-    from: Actor,
-    to: Actor,
-    sent_at: u64,
+    message: Rc<RunMessage>,
+    /// The clock of its sender.
     clock: InputCounts,
-    /// The number of copies that have neither arrived nor been dropped.
-    copies: usize,
-    /// `None` between a client and a node.
-    kind: Option<u8>,
     bytes: &'a [u8],
 }
 
@@ -37,79 +33,39 @@ struct CutMessage<'a> {
 struct ConsistentCut<'a> {
     actors: BTreeMap<Actor, ActorState<'a>>,
     in_flight: BTreeMap<u64, CutMessage<'a>>,
-    /// The client of each connection.
-    clients: BTreeMap<u64, Actor>,
 }
 
-/// The fate of a message that a clogged link delivers later.
-const HELD: &str = "clogged, held";
-
 impl<'a> ConsistentCut<'a> {
-    fn add(&mut self, event: &Event<'a>) {
-        match &event.what {
-            EventKind::Turn { reason: TurnCause::EndOfBurst, .. } => {}
-            EventKind::Turn {
-                reason: TurnCause::Receive { message, .. } | TurnCause::Request { message, .. },
-                ..
+    fn add(&mut self, event: ModelEvent<'a>) {
+        let arriving = event.fact.arriving_message();
+        let sender = arriving.and_then(|message| match message.is_in_flight() {
+            true => Some(self.in_flight.get(&message.outcome.message)?.clock.clone()),
+            false => Some(self.in_flight.remove(&message.outcome.message)?.clock),
+        });
+        match event.fact {
+            RunFact::Turn { input: TurnInput::EndOfBurst, .. }
+            | RunFact::Send { kind: MessageKind::Close { .. }, .. } => {}
+            RunFact::Turn { .. } => {
+                let state = self.actors.entry(event.who).or_default();
+                (state.incarnation, state.is_down) = (event.incarnation, false);
+                for (actor, inputs) in sender.unwrap_or_default() {
+                    state.clock.entry(actor).and_modify(|own| *own = inputs.max(*own)).or_insert(inputs);
+                }
+                *state.clock.entry(event.who).or_default() += 1;
             }
-            | EventKind::ClientResponse { message, .. } => {
-                let sender = self.remove_copy(*message);
-                self.tick(event, sender);
-            }
-            EventKind::Turn { .. }
-            | EventKind::ClientStart { .. }
-            | EventKind::ClientTimer { .. }
-            | EventKind::ClientClosed { .. } => self.tick(event, InputCounts::new()),
-            EventKind::Send { kind, frame, messages, .. } => {
-                messages
-                    .iter()
-                    .for_each(|sent| self.send(event, Actor::Node(sent.to), sent, Some(*kind), frame));
-            }
-            EventKind::ClientRequest { connection, sent, bytes, .. } => {
-                self.clients.insert(*connection, event.who);
-                self.send(event, Actor::Node(sent.to), sent, None, bytes);
-            }
-            EventKind::Respond { connection, sent, bytes } => {
-                if let Some(client) = self.clients.get(connection) {
-                    self.send(event, *client, sent, None, bytes);
+            RunFact::Send { bytes, messages, .. } => {
+                for message in messages.into_iter().filter(|message| message.is_in_flight()) {
+                    let clock = self.actors.entry(event.who).or_default().clock.clone();
+                    self.in_flight.insert(message.outcome.message, CutMessage { message, clock, bytes });
                 }
             }
-            EventKind::Stopped { message, why } if *why != HELD => drop(self.remove_copy(*message)),
-            EventKind::Down { .. } => self.actors.entry(event.who).or_default().is_down = true,
-            EventKind::Observe { .. } => {
-                self.actors.entry(event.who).or_default().last_observation = Some(event.clone());
+            RunFact::Stop { .. } => self.actors.entry(event.who).or_default().is_down = true,
+            RunFact::Observe { .. } => {
+                let state = self.actors.entry(event.who).or_default();
+                state.last_observation = Some(event);
             }
             _ => {}
         }
-    }
-
-    fn tick(&mut self, event: &Event<'_>, sender: InputCounts) {
-        let state = self.actors.entry(event.who).or_default();
-        (state.incarnation, state.is_down) = (event.incarnation, false);
-        for (actor, inputs) in sender {
-            state.clock.entry(actor).and_modify(|own| *own = inputs.max(*own)).or_insert(inputs);
-        }
-        *state.clock.entry(event.who).or_default() += 1;
-    }
-
-    fn send(&mut self, event: &Event<'_>, to: Actor, sent: &SendOutcome, kind: Option<u8>, bytes: &'a [u8]) {
-        let copies = usize::from(sent.at.is_some()) + usize::from(sent.copy.is_some());
-        if copies > 0 {
-            let (from, sent_at) = (event.who, event.at.as_nanos());
-            let clock = self.actors.entry(from).or_default().clock.clone();
-            self.in_flight.insert(sent.message, CutMessage { from, to, sent_at, clock, copies, kind, bytes });
-        }
-    }
-
-    /// Takes one copy of a message off the network, and returns its sender's clock.
-    fn remove_copy(&mut self, id: u64) -> InputCounts {
-        let Some(message) = self.in_flight.get_mut(&id) else { return InputCounts::new() };
-        message.copies -= 1;
-        let clock = message.clock.clone();
-        if message.copies == 0 {
-            self.in_flight.remove(&id);
-        }
-        clock
     }
 }
 
@@ -121,7 +77,7 @@ pub(crate) fn lines(
     explanation: Option<&Explanation>,
 ) -> Vec<String> {
     let mut cut = ConsistentCut::default();
-    events::read(trace).for_each(|event| cut.add(&event));
+    model::read(trace).for_each(|event| cut.add(event));
     let node = |actor: Actor| if let Actor::Node(node) = actor { Some(usize::from(node)) } else { None };
     let program = |actor| explanation?.nodes.get(node(actor)?);
     let name = |actor| program(actor).map_or_else(|| actor.to_string(), |program| program.name.clone());
@@ -133,9 +89,12 @@ pub(crate) fn lines(
         match (program(actor), node(actor).and_then(|node| states.get(node)?.as_ref())) {
             (Some(program), _) => own.extend(program_views().state_lines(program)),
             (None, Some(state)) => own.extend(state.lines().map(str::to_owned)),
-            (None, None) => own.extend(state.last_observation.iter().map(|event| {
-                format!("last observation: {}", EventFormatter::new(words).format_event(event).trim_start())
-            })),
+            (None, None) => own.extend(
+                state
+                    .last_observation
+                    .iter()
+                    .map(|event| format!("last observation: {}", event.line(words).trim_start())),
+            ),
         }
         let status = match node(actor) {
             Some(_) if state.is_down => ", down".to_owned(),
@@ -144,13 +103,9 @@ pub(crate) fn lines(
         };
         lines.extend(section(&(name(actor) + &status), own));
     }
-    let message_line = |(id, message): (&u64, &CutMessage<'_>)| {
-        let contents = match (message.kind, message.from) {
-            (Some(kind), sender) => words.of_frame(sender, kind, message.bytes),
-            (None, Actor::Client(_)) => words.of_request(message.to, message.bytes),
-            (None, server) => words.of_response(server, message.bytes),
-        };
-        let contents = contents.unwrap_or_else(|| count(message.bytes.len() as u64, "byte"));
+    let message_line = |(id, CutMessage { message, bytes, .. }): (&u64, &CutMessage<'_>)| {
+        let contents = words.of_message(message.kind, message.from, message.to, bytes);
+        let contents = contents.unwrap_or_else(|| count(bytes.len() as u64, "byte"));
         let (from, to, sent) = (name(message.from), name(message.to), seconds(message.sent_at));
         format!("#{id} {from} -> {to}, sent at {sent}: {contents}")
     };
@@ -171,14 +126,17 @@ mod tests {
             let subject = crate::run::rerun::Subject { scenario: toy, seed, plan: &toy.plan(seed) };
             let (_, trace) = subject.record(&mut World::new()).expect("the plan is valid");
             let mut cut = ConsistentCut::default();
-            for event in events::read(&trace) {
-                let EventKind::Turn { reason: TurnCause::Receive { message, .. }, .. } = event.what else {
-                    cut.add(&event);
+            for event in model::read(&trace) {
+                let (RunFact::Turn { .. }, Some(RunMessage { kind: MessageKind::Frame(_), outcome, .. })) =
+                    (&event.fact, event.fact.arriving_message())
+                else {
+                    cut.add(event);
                     continue;
                 };
-                let sender = cut.in_flight[&message].clock.clone();
-                cut.add(&event);
-                let clock = &cut.actors[&event.who].clock;
+                let sender = cut.in_flight[&outcome.message].clock.clone();
+                let receiver = event.who;
+                cut.add(event);
+                let clock = &cut.actors[&receiver].clock;
                 assert!(sender.iter().all(|(actor, inputs)| clock[actor] >= *inputs));
                 assert!(clock.iter().all(|(actor, inputs)| cut.actors[actor].clock[actor] >= *inputs));
             }

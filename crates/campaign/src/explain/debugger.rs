@@ -2,14 +2,15 @@
 //! at that moment, gdb opens a core file of its process instead.
 
 use crate::base::user_error::UserError;
+use crate::model::{self, RunFact};
 use crate::options::ReplayArgs;
 use crate::run::events::Lane;
+use crate::run::execute;
 use crate::run::rerun::Subject;
-use crate::run::{events, execute};
 use crate::store::target::ReplayTarget;
 use seedfast_boundary::Instant;
 use seedfast_sim::explanation::{ExplanationRequest, StopPoint, debugger_stop};
-use seedfast_sim::trace::{Actor, EventKind};
+use seedfast_sim::trace::Actor;
 use seedfast_sim::{NoTrace, RunRequest, World, begin_run};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -151,10 +152,10 @@ fn replay_programs(case: &ReplayTarget, stop: StopPoint) -> Result<bool, UserErr
 fn time_of_turn(case: &ReplayTarget, stop: StopPoint) -> Result<u64, UserError> {
     let subject = Subject { scenario: case.scenario, seed: case.seed, plan: &case.plan };
     let (outcome, trace) = subject.record(&mut World::new())?;
-    let mut turns = events::read(&trace)
-        .filter(|event| matches!(event.what, EventKind::Turn { .. }))
+    let mut turns = model::read(&trace)
+        .filter(|event| matches!((event.who, &event.fact), (Actor::Node(_), RunFact::Turn { .. })))
         .filter(|event| stop.node.is_none_or(|node| event.who == Actor::Node(node)))
-        .map(|event| event.at.as_nanos());
+        .map(|event| event.at);
     let time = match stop.at {
         Some(at) => turns.find(|time| *time >= at),
         None if outcome.broken.is_some() => turns.last(),

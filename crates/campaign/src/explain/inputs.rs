@@ -3,7 +3,7 @@
 
 use super::seconds;
 use crate::base::secrets;
-use crate::run::events;
+use crate::model::records;
 use crate::store::inputs::SECRET_DIGITS;
 use seedfast_sim::Scenario;
 use seedfast_sim::sorting::CollectTree;
@@ -22,7 +22,7 @@ pub(crate) fn passed_variables() -> Vec<(String, String)> {
 /// Returns the time from which two traces differ in more than their logs.
 pub(super) fn divergence(without: &[u8], with: &[u8]) -> Option<u64> {
     let behaviour = |trace| {
-        let events = events::read(trace).filter(|event| !matches!(event.what, EventKind::Observe { .. }));
+        let events = records(trace).filter(|event| !matches!(event.what, EventKind::Observe { .. }));
         events.map(|event| (event.at.as_nanos(), event.who, event.what))
     };
     let (one, other) = behaviour(without).zip(behaviour(with)).find(|(one, other)| one != other)?;
@@ -35,7 +35,7 @@ pub(crate) fn effect(variables: &[(String, String)], without: &[u8], with: &[u8]
         None if without == with => "changed nothing".to_owned(),
         None => "changed only what they logged".to_owned(),
         Some(at) => {
-            let verdict = match events::read(with).last().map(|event| event.what) {
+            let verdict = match records(with).last().map(|event| event.what) {
                 Some(EventKind::Verdict { invariant, .. }) if !invariant.is_empty() => {
                     format!("breaks `{invariant}`")
                 }

@@ -1,6 +1,6 @@
 //! Explains a run to the author of its programs, from a diagnostic replay.
 //!
-//! [`programs`] reports what the programs did and where they wait, and [`faults`] finds what
+//! [`programs`] reports what the programs did and where they wait, and [`faults`] selects what
 //! struck them. [`cut`] and [`debugger`] stop a run at a chosen moment, and [`inputs`] notices what changes a run
 //! from outside.
 //!

@@ -1,13 +1,15 @@
 //! What `replay` prints beside the summary of a run.
 
-use super::faults::{self, FaultWording};
+use super::faults;
 use super::programs::program_views;
 use super::{DIAGNOSIS_SLOWDOWN, cut, explain, inputs, section};
 use crate::base::interrupt;
 use crate::base::user_error::UserError;
 use crate::base::watchdog::guarded;
+use crate::model::Descriptions;
+use crate::model::faults::{FaultWording, RunPeriods};
 use crate::options::ReplayArgs;
-use crate::run::events::{Descriptions, Lane};
+use crate::run::events::Lane;
 use crate::run::replayed::Replayed;
 use crate::store::target::ReplayTarget;
 use seedfast_boundary::Instant;
@@ -50,7 +52,7 @@ fn diagnose<'a>(
         let schedule = &case.plan.schedule;
         faults::reword(
             explanation,
-            &faults::injected(schedule, &trace, &FaultWording::new(scenario, schedule)),
+            &RunPeriods::of(schedule, &trace, &FaultWording::new(scenario, schedule)).faults,
         );
     }
     Ok(Ok((explanation, trace)))

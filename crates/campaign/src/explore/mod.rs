@@ -25,7 +25,6 @@
 //! | `crash-in-turn` | `node`, `skip`, `outputs`, `severity`, `downtime` | lets `skip` turns with outputs complete, and crashes after `outputs` outputs of the next. The severity is `process`, `power` or `tear` |
 //! | `crash-at-point`, at time 0 | `target`, `severity`, `point` | crashes a program at that point, counted through all its starts |
 
-mod arrivals;
 pub(crate) mod census;
 pub(crate) mod coverage;
 pub(crate) mod options;

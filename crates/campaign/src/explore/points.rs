@@ -3,14 +3,14 @@
 //! A deviation leaves the run before it unchanged, and a schedule is extended only by deviations after its last one.
 //! So every deviation of a schedule strikes the event that it was found at, and no schedule is listed in two orders.
 
-use super::arrivals::ArrivalCounter;
 use super::options::ExplorationBounds;
 use super::volatile::VolatileState;
+use crate::model::{self, MessageKind, ModelEvent, OperationKind, RunFact, TurnInput};
 use seedfast_boundary::{Instant, ObservationKind};
 use seedfast_sim::deviation::{CrashSeverity, Deviation};
 use seedfast_sim::scope::DeviationKind;
 use seedfast_sim::sorting::SharedSort;
-use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
+use seedfast_sim::trace::Actor;
 use seedfast_sim::{BTreeMap, BTreeSet, Nanos, ProgramFault, Timed, offered_crash};
 
 /// A place in a run. It is the same in all runs that are equal up to it.
@@ -68,7 +68,7 @@ pub(super) fn find(
         bounds,
         after,
         nodes: (0..nodes).map(|_| FollowedNode::default()).collect(),
-        arrivals: ArrivalCounter::new(nodes),
+        arrivals: BTreeMap::new(),
         now: 0,
         event: 0,
         first_of_instant: 1,
@@ -76,7 +76,9 @@ pub(super) fn find(
         idle_since: None,
         points: Vec::new(),
     };
-    for event in crate::run::events::read(trace).take_while(|event| event.at.as_nanos() < bounds.until) {
+    for event in
+        model::read_records(model::records(trace).take_while(|record| record.at.as_nanos() < bounds.until))
+    {
         finder.see(&event);
     }
     finder.end_turn();
@@ -120,7 +122,8 @@ struct PointFinder<'a> {
     bounds: &'a ExplorationBounds,
     after: Option<RunPosition>,
     nodes: Vec<FollowedNode>,
-    arrivals: ArrivalCounter,
+    /// The number of arrivals at this instant, by their sending and receiving endpoints.
+    arrivals: BTreeMap<(u8, u8), u32>,
     now: Nanos,
     event: u64,
     first_of_instant: u64,
@@ -131,17 +134,17 @@ struct PointFinder<'a> {
 }
 
 impl PointFinder<'_> {
-    fn see(&mut self, event: &Event<'_>) {
-        if matches!(event.what, EventKind::Fault { .. }) || self.take_offer(event).is_some() {
+    fn see(&mut self, event: &ModelEvent<'_>) {
+        if matches!(event.fact, RunFact::Fault { .. }) || self.take_offer(event).is_some() {
             return;
         }
         self.event += 1;
-        if event.at.as_nanos() != self.now {
+        if event.at != self.now {
             self.end_turn();
-            self.arrivals.begin_instant();
-            (self.now, self.first_of_instant) = (event.at.as_nanos(), self.event);
+            self.arrivals.clear();
+            (self.now, self.first_of_instant) = (event.at, self.event);
         }
-        if let Some(((from, to), skip)) = self.arrivals.see(event) {
+        if let Some(((from, to), skip)) = self.count_arrival(event) {
             for (kind, delay) in
                 [(DeviationKind::Loss, None), (DeviationKind::Delay, Some(self.bounds.delay))]
             {
@@ -155,20 +158,43 @@ impl PointFinder<'_> {
                 self.add(self.event, EventPhase::Arrival, DeviationKind::Duplicate, cause, false);
             }
         }
-        match (event.who, &event.what) {
-            (_, EventKind::ClientRequest { .. }) => self.idle_since = None,
-            (_, EventKind::ClientResponse { .. }) => self.idle_since = Some(self.now),
-            (Actor::Node(node), what) => self.see_node(node, what),
+        match (event.who, &event.fact) {
+            (Actor::Node(node), fact) => self.see_node(node, fact),
+            (_, RunFact::Send { kind: MessageKind::Request { .. }, .. }) => self.idle_since = None,
+            (_, RunFact::Turn { input: TurnInput::Message(_), .. }) => self.idle_since = Some(self.now),
             _ => {}
         }
     }
 
+    /// If the event delivers a message, returns its link and the number of arrivals there before it at this instant. The
+    /// world counts in the same way when a deviation waits for its message.
+    fn count_arrival(&mut self, event: &ModelEvent<'_>) -> Option<((u8, u8), u32)> {
+        let (from, to) = match (&event.fact, event.fact.arriving_message()) {
+            (RunFact::Turn { input: TurnInput::Command(Some(ends)), .. }, _) => {
+                (ends.client, Actor::Node(ends.node))
+            }
+            (_, Some(message)) if !matches!(message.kind, MessageKind::Close { .. }) => {
+                (message.from, message.to)
+            }
+            _ => return None,
+        };
+        let endpoint = |actor| match actor {
+            Actor::Node(node) => Some(node),
+            Actor::Client(client) => Some(self.nodes.len() as u8 + client),
+            Actor::World => None,
+        };
+        let link = (endpoint(from)?, endpoint(to)?);
+        let arrivals = self.arrivals.entry(link).or_default();
+        *arrivals += 1;
+        matches!(event.fact, RunFact::Turn { .. }).then_some((link, *arrivals - 1))
+    }
+
     /// Adds the crash that a program offers with this event, if it is an offer.
-    fn take_offer(&mut self, event: &Event<'_>) -> Option<()> {
-        let (Actor::Node(node), &EventKind::Observe { kind, bytes }) = (event.who, &event.what) else {
+    fn take_offer(&mut self, event: &ModelEvent<'_>) -> Option<()> {
+        let (Actor::Node(node), &RunFact::Observe { kind, bytes }) = (event.who, &event.fact) else {
             return None;
         };
-        if kind != ObservationKind::PROBE.0 || self.bounds.downtime.is_some() {
+        if kind != ObservationKind::PROBE || self.bounds.downtime.is_some() {
             return None;
         }
         let crash = offered_crash(bytes)?;
@@ -178,36 +204,33 @@ impl PointFinder<'_> {
         Some(())
     }
 
-    fn see_node(&mut self, number: u8, what: &EventKind<'_>) {
-        if let EventKind::Turn { local, reason } = what {
-            self.begin_turn(number, local.monotonic, reason);
+    fn see_node(&mut self, number: u8, fact: &RunFact<'_>) {
+        if let RunFact::Turn { input, clocks: Some(local) } = fact {
+            self.begin_turn(number, local.monotonic, input);
         }
         let node = &mut self.nodes[usize::from(number)];
-        node.volatile.see(what);
-        match *what {
-            EventKind::SetTimer { id, due: Some(due) } => _ = node.timers.insert(id, due),
-            EventKind::SetTimer { id, due: None }
-            | EventKind::Turn { reason: TurnCause::Timer { id }, .. } => {
+        node.volatile.see(fact);
+        match *fact {
+            RunFact::SetTimer { id, due: Some(due) } => _ = node.timers.insert(id, due),
+            RunFact::SetTimer { id, due: None } | RunFact::Turn { input: TurnInput::Timer(id), .. } => {
                 node.timers.remove(&id);
             }
-            EventKind::Down { .. } => (node.timers, node.has_completed_write) = (BTreeMap::new(), false),
+            RunFact::Stop { .. } => (node.timers, node.has_completed_write) = (BTreeMap::new(), false),
             _ => {}
         }
         let Some(turn) = &mut self.turn else { return };
-        let is_crash_point = match *what {
-            EventKind::Turn { .. } => node.has_completed_write,
-            EventKind::Send { .. }
-            | EventKind::Respond { .. }
-            | EventKind::Submit { .. }
-            | EventKind::Remote { .. } => true,
-            // These end with the process, and leave nothing behind.
-            EventKind::SetTimer { .. } | EventKind::Read { .. } | EventKind::Peer { .. } => false,
-            EventKind::Observe { kind, .. } => {
+        let is_crash_point = match fact {
+            RunFact::Turn { .. } => node.has_completed_write,
+            RunFact::Send { .. } => true,
+            // A read, a timer and an address end with the process, and leave nothing behind.
+            RunFact::Submit(operation) => operation.kind != OperationKind::Read,
+            RunFact::SetTimer { .. } | RunFact::SetAddress => false,
+            RunFact::Observe { kind, .. } => {
                 turn.has_outputs = true;
-                turn.has_logged |= kind == ObservationKind::LOG.0;
+                turn.has_logged |= *kind == ObservationKind::LOG;
                 return;
             }
-            EventKind::Halt { .. } => {
+            RunFact::Halt => {
                 (turn.has_outputs, turn.has_logged) = (true, false);
                 return;
             }
@@ -222,16 +245,16 @@ impl PointFinder<'_> {
         });
     }
 
-    fn begin_turn(&mut self, number: u8, clock: Instant, reason: &TurnCause<'_>) {
+    fn begin_turn(&mut self, number: u8, clock: Instant, input: &TurnInput) {
         self.end_turn();
         self.turn =
             Some(FollowedTurn { node: number, gaps: Vec::new(), has_outputs: false, has_logged: false });
         let node = &mut self.nodes[usize::from(number)];
-        node.has_completed_write |=
-            matches!(reason, TurnCause::Completed { op, .. } if node.volatile.is_writing(op));
+        node.has_completed_write |= matches!(input, TurnInput::Completion { operation: Some(done), .. } if node.volatile.is_writing(&done.id));
         if node.last_turn_at.replace(self.now) != Some(self.now) {
             node.turns_with_outputs = 0;
-            if matches!(reason, TurnCause::Receive { .. } | TurnCause::Request { .. }) {
+            if matches!(input, TurnInput::Message(delivery) if !matches!(delivery.kind, MessageKind::Close { .. }))
+            {
                 self.add_early_timers(number, clock);
             }
         }

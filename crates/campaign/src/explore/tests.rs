@@ -100,7 +100,7 @@ fn trace(space: &ScheduleSpace, number: u64) -> Vec<u8> {
 
 /// Returns all events but the faults, without their numbers and without the kinds of crashes.
 fn behaviour(trace: &[u8]) -> impl Iterator<Item = Event<'_>> {
-    crate::run::events::read(trace).filter(|event| !matches!(event.what, EventKind::Fault { .. })).map(
+    crate::model::records(trace).filter(|event| !matches!(event.what, EventKind::Fault { .. })).map(
         |mut event| {
             if let EventKind::Down { power, .. } = &mut event.what {
                 *power = false;
@@ -179,7 +179,7 @@ fn skipping_loses_no_behaviour() {
 
 /// Hashes the bytes of the events of [`behaviour`].
 fn digest(trace: &[u8]) -> u128 {
-    let (events, mut hasher) = (Vec::from_iter(crate::run::events::read(trace)), XxHash3_128::new());
+    let (events, mut hasher) = (Vec::from_iter(crate::model::records(trace)), XxHash3_128::new());
     let ends = events.iter().skip(1).map(|next| next.offset as usize).chain([trace.len()]);
     for (event, end) in events.iter().zip(ends) {
         match event.what {

@@ -2,8 +2,8 @@
 //!
 //! It errs in one direction only: whatever is not known to be durable counts as volatile.
 
+use crate::model::{OperationKind, RunFact, TurnInput};
 use seedfast_boundary::OperationId;
-use seedfast_sim::trace::{EventKind, TurnCause};
 use seedfast_sim::{BTreeMap, BTreeSet};
 
 /// What the devices of one node may hold in their caches.
@@ -35,20 +35,27 @@ impl VolatileState {
     }
 
     /// Follows an event of the node.
-    pub(super) fn see(&mut self, event: &EventKind<'_>) {
-        match *event {
-            EventKind::Read { op, .. } => _ = self.in_flight.insert(op, OperationInFlight::Read),
-            EventKind::Submit { op, device, durable, .. } => self.submit(op, device, durable),
-            EventKind::Turn { reason: TurnCause::Completed { op, result, .. }, .. } => {
-                self.is_uncertain |= !matches!(result, "done" | "data");
-                if let Some(OperationInFlight::Sync(device)) = self.in_flight.remove(&op) {
+    pub(super) fn see(&mut self, fact: &RunFact<'_>) {
+        match fact {
+            RunFact::Submit(operation) => match operation.kind {
+                OperationKind::Read => _ = self.in_flight.insert(operation.id, OperationInFlight::Read),
+                OperationKind::Remote => self.is_uncertain = true,
+                OperationKind::Write | OperationKind::Sync => {
+                    self.submit(operation.id, operation.device, operation.is_durable);
+                }
+            },
+            RunFact::Turn { input: TurnInput::Completion { operation, failure, .. }, .. } => {
+                self.is_uncertain |= failure.is_some();
+                if let Some(operation) = operation
+                    && let Some(OperationInFlight::Sync(device)) = self.in_flight.remove(&operation.id)
+                {
                     self.unsynced.remove(&device);
                 }
             }
-            EventKind::Remote { .. } | EventKind::Placed { .. } => self.is_uncertain = true,
-            EventKind::Down { power: true, .. } => *self = Self::default(),
+            RunFact::RemoteWrite => self.is_uncertain = true,
+            RunFact::Stop { loses_power: true } => *self = Self::default(),
             // On NVM, a sync does not cover the stores of an earlier incarnation.
-            EventKind::Down { power: false, .. } => self.is_uncertain = !self.is_empty(),
+            RunFact::Stop { loses_power: false } => self.is_uncertain = !self.is_empty(),
             _ => {}
         }
     }
@@ -70,6 +77,7 @@ impl VolatileState {
 mod tests {
     use super::*;
     use seedfast_boundary::{Incarnation, Instant, Now, WallTime};
+    use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
 
     #[test]
     fn a_sync_covers_only_the_completed_writes_of_its_own_incarnation() {
@@ -82,7 +90,16 @@ mod tests {
         };
         let leaves_nothing = |events: &[EventKind<'_>]| {
             let mut state = VolatileState::default();
-            events.iter().for_each(|event| state.see(event));
+            let record = |what| Event {
+                index: 0,
+                offset: 0,
+                at: Instant::ZERO,
+                who: Actor::Node(0),
+                incarnation: 1,
+                what,
+            };
+            crate::model::read_records(events.iter().cloned().map(record))
+                .for_each(|event| state.see(&event.fact));
             state.is_empty()
         };
         let crash = EventKind::Down { power: false, dropped: 0 };

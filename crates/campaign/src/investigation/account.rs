@@ -1,9 +1,11 @@
 //! The middle of a failure's report: the faults that struck, and the story of the run.
 
 use crate::base::text::{clipped, count, masked_violation_lines, violation_lines, wrapped};
-use crate::explain::faults::{self, FailureClue, FaultCourse, FaultWording, InjectedFault};
+use crate::explain::faults::{self, FailureClue};
 use crate::explain::programs::program_views;
 use crate::explain::{HEADING_LINES, at_most, seconds, section};
+use crate::model::faults::{FaultCourse, FaultWording, InjectedFault, RunPeriods};
+use crate::model::records;
 use crate::run::events;
 use crate::run::failure_kind::FailureKind;
 use crate::run::trial::Trial;
@@ -75,7 +77,7 @@ impl RunAccount<'_> {
         });
         let mut struck = match &drawing {
             Some(Ok(drawing)) => drawing.faults().to_vec(),
-            _ => faults::injected(schedule, self.trace, &names),
+            _ => RunPeriods::of(schedule, self.trace, &names).faults,
         };
         struck.retain(|fault| fault.has_effect);
         let what = self.shrunk.map_or(self.what, |shrunk| &shrunk.seen.what);
@@ -101,7 +103,7 @@ impl RunAccount<'_> {
         let mut lines = halts(events::halts(self.trace));
         let ended = match &drawing {
             Some(Ok(drawing)) => drawing.outcome.sim_nanos,
-            _ => events::read(self.trace).last().map_or(0, |event| event.at.as_nanos()),
+            _ => records(self.trace).last().map_or(0, |event| event.at.as_nanos()),
         };
         let violation = self.shrunk_violation(drawing.as_ref().and_then(|drawing| drawing.as_ref().ok()));
         lines.extend(self.faults(&struck, &names, drawn, during.unwrap_or(ended..=ended), ended, violation));

@@ -4,6 +4,7 @@
 //! integers, and 64-bit numbers are strings. A file repeats the same keys and the texts of a batch very often, so each
 //! text is escaped once, and a span is assembled from pieces.
 
+use crate::base::markup::JsonString;
 use seedfast_sim::trace::Actor;
 use std::collections::BTreeMap;
 use std::fmt::NumBuffer;
@@ -15,17 +16,7 @@ const LINE_BYTES: usize = 1 << 20;
 /// The size from which it ends within a trace.
 const MAX_LINE_BYTES: usize = 2 << 20;
 /// Maximum number of events of a span, as in OpenTelemetry's SDKs.
-pub(super) const MAX_EVENTS: usize = 128;
-
-/// A string with the quotes and the escapes of JSON.
-#[cfg_attr(test, derive(Debug, PartialEq))]
-pub(super) struct JsonString(String);
-
-impl JsonString {
-    pub(super) fn new(text: &str) -> Self {
-        JsonString(serde_json::to_string(text).expect("every string has a JSON form"))
-    }
-}
+const MAX_EVENTS: usize = 128;
 
 /// The values of OTLP's `SpanKind`.
 #[derive(Clone, Copy)]

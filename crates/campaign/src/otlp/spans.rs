@@ -1,10 +1,9 @@
 //! Converts an attempt to spans: that of its client, that of its node, and one for each wait on its critical path.
 
-use super::attempts::TracedAttempt;
-use super::label::{LabelPolicy, SpanLabel};
 use super::lines::AttributeValue::{Name, Number, Text};
-use super::lines::{JsonString, OpenSpan, OtlpLines, OtlpSpan, SpanAddress, SpanAttribute, SpanKind};
-use super::turns::{CriticalPath, TracedTurn};
+use super::lines::{OpenSpan, OtlpLines, OtlpSpan, SpanAddress, SpanAttribute, SpanKind};
+use crate::base::markup::JsonString;
+use crate::model::requests::{CriticalPath, LabelPolicy, SpanLabel, TracedAttempt, TracedTurn};
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_boundary::random::mix;
 use seedfast_sim::trace::Actor;
@@ -118,10 +117,6 @@ impl SpanWriter {
     pub(super) fn new(run: ExportedRun, out: Box<dyn Write>) -> Self {
         let resource = run.resource.iter().map(|(key, text)| (*key, JsonString::new(text))).collect();
         SpanWriter { run, lines: OtlpLines::new(out, resource), summary: ExportSummary::default() }
-    }
-
-    pub(super) fn policy(&self) -> &LabelPolicy {
-        &self.run.policy
     }
 
     pub(super) fn finish(mut self) -> io::Result<ExportSummary> {

@@ -4,9 +4,9 @@
 //! Ordinary latencies are no faults, and stay.
 
 use crate::base::duration::approximate;
-use crate::explain::faults::{
-    FaultCourse, FaultWording, InjectedFault, of_disk, of_network, of_setting, share,
-};
+use crate::explain::faults::of_setting;
+use crate::model::faults::sentences::{of_disk, of_network, share};
+use crate::model::faults::{FaultCourse, FaultWording, InjectedFault};
 use seedfast_sim::strike::{PlannedStrike, StrikeEffect};
 use seedfast_sim::{Clock, DirectedStep, Disk, Fault, Nanos, Network, Plan, PlanKey, Schedule, Target};
 

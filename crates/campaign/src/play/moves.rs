@@ -9,7 +9,7 @@ use super::outages::OutageKind;
 use super::run::PlayedRun;
 use super::scheduled::{self, StruckEntry, is_cancellable, shorten};
 use crate::base::user_error::UserError;
-use crate::explain::faults::FaultWording;
+use crate::model::faults::FaultWording;
 use crate::show::messages::Class;
 use seedfast_sim::deviation::Deviation;
 use seedfast_sim::{

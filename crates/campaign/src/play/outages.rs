@@ -1,9 +1,7 @@
 //! The periods in which a node or a link does not work, read from a trace; and the rule that spares a majority.
 
-use crate::explain::faults::{self, FaultWording};
-use crate::run::events;
+use crate::model::faults::{FaultWording, NodeStop, RunPeriods};
 use seedfast_sim::strike::StrikeEffect;
-use seedfast_sim::trace::{Actor, EventKind, TurnCause};
 use seedfast_sim::{Fault, Impairment, Nanos, Schedule, Target};
 use serde::Serialize;
 
@@ -54,21 +52,15 @@ impl Outage {
 
 /// Returns all outages of a run.
 pub(super) fn of(trace: &[u8], schedule: &Schedule, wording: &FaultWording<'_>) -> Vec<Outage> {
-    let mut outages: Vec<Outage> = Vec::new();
-    for event in events::read(trace) {
-        let Actor::Node(node) = event.who else { continue };
-        let (kind, at) = (OutageKind::Down { node }, event.at.as_nanos());
-        match event.what {
-            EventKind::Down { .. } => outages.push(Outage { kind, from: at, until: None, fault: None }),
-            EventKind::Turn { reason: TurnCause::Start { .. }, .. } => {
-                for outage in outages.iter_mut().filter(|outage| outage.kind == kind) {
-                    outage.until.get_or_insert(at);
-                }
-            }
-            _ => {}
-        }
-    }
-    for fault in faults::injected(schedule, trace, wording) {
+    let RunPeriods { faults, stops, .. } = RunPeriods::of(schedule, trace, wording);
+    let down = |NodeStop { node, at, until, .. }| Outage {
+        kind: OutageKind::Down { node },
+        from: at,
+        until,
+        fault: None,
+    };
+    let mut outages: Vec<Outage> = stops.into_iter().map(down).collect();
+    for fault in faults {
         let mut parts = fault.parts();
         if let (Some(&StrikeEffect::Stall { lasts, is_isolated: true }), Some(node)) =
             (fault.what.effect(), fault.target)

@@ -4,8 +4,9 @@ use super::level::{Level, LevelGoal};
 use super::outages::{self, Outage};
 use crate::base::user_error::UserError;
 use crate::base::watchdog;
-use crate::explain::{self, faults::FaultWording};
-use crate::run::events::{self, Descriptions};
+use crate::explain;
+use crate::model::faults::FaultWording;
+use crate::model::{Descriptions, records};
 use crate::run::execute;
 use crate::run::trial::Trial;
 use crate::show;
@@ -68,7 +69,7 @@ impl PlayedRun {
 
     /// Returns the picture of the records around `now`.
     pub(super) fn picture(&self, level: &Level, now: Nanos) -> Picture {
-        let ahead = events::read(&self.trace).skip_while(|event| event.at.as_nanos() <= now).nth(WINDOW / 2);
+        let ahead = records(&self.trace).skip_while(|event| event.at.as_nanos() <= now).nth(WINDOW / 2);
         let trace = ahead.as_ref().map_or(&self.trace[..], |event| &self.trace[..event.offset as usize]);
         let results = RunResults {
             scenario: level.scenario,

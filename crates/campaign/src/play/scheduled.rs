@@ -7,13 +7,11 @@ use super::conditions::{self, Repairs};
 use super::outages::OutageKind;
 use super::run::PlayedRun;
 use crate::base::duration::approximate;
-use crate::explain::faults::{self, FaultCourse, FaultWording, InjectedFault};
-use crate::run::events;
+use crate::model::faults::{FaultCourse, FaultWording, InjectedFault, RunPeriods};
 use seedfast_sim::strike::{OperatorAction, StrikeEffect};
-use seedfast_sim::trace::{Actor, EventKind};
 use seedfast_sim::{
-    DirectedStep, Fault, FaultCategory, FaultDescription, KernelNotice, KillCause, Nanos, OperatorVerb,
-    ProgramFault, SwitchTrigger, Target,
+    DirectedStep, Fault, FaultCategory, FaultDescription, Nanos, OperatorVerb, ProgramFault, SwitchTrigger,
+    Target,
 };
 use serde::Serialize;
 
@@ -77,8 +75,8 @@ pub(super) fn shorten(fault: &mut Fault, most: Nanos) {
 /// Returns the entries that strike before the game is over, in the order of time.
 pub(super) fn struck(run: &PlayedRun, wording: &FaultWording<'_>) -> Vec<StruckEntry> {
     let schedule = &run.plan.schedule;
-    let injected = faults::injected(schedule, &run.trace, wording);
-    let placed = placed_times(run, &injected);
+    let RunPeriods { faults: injected, kills, .. } = RunPeriods::of(schedule, &run.trace, wording);
+    let placed = placed_times(run, &injected, kills);
     // The sentence of a fault without a duration would otherwise not show that it was cancelled.
     let with_end = |text: String, at: Nanos, end: Option<Nanos>| match end {
         Some(end) if end < run.end() => format!("{text}; ended after {}", approximate(end - at)),
@@ -131,18 +129,12 @@ pub(super) fn struck(run: &PlayedRun, wording: &FaultWording<'_>) -> Vec<StruckE
 
 /// Returns the times of the preemptions and crash points that the run reaches, after their indices in the schedule. They
 /// have no records of their own, so a crash point gets the next kill of its node that no other fault explains.
-fn placed_times(run: &PlayedRun, injected: &[InjectedFault]) -> Vec<(usize, Nanos)> {
-    let mut kills = Vec::new();
-    for event in events::read(&run.trace) {
-        let at = event.at.as_nanos();
-        if let (Actor::Node(node), EventKind::Observe { bytes, .. }) = (event.who, event.what)
-            && let Some(KernelNotice::Killed(KillCause::SIGKILL | KillCause::PowerLoss)) =
-                KernelNotice::of_bytes(bytes)
-            && !injected.iter().any(|fault| (fault.target, fault.at) == (Some(node), at))
-        {
-            kills.push((node, at));
-        }
-    }
+fn placed_times(
+    run: &PlayedRun,
+    injected: &[InjectedFault],
+    mut kills: Vec<(u8, Nanos)>,
+) -> Vec<(usize, Nanos)> {
+    kills.retain(|(node, at)| !injected.iter().any(|fault| (fault.target, fault.at) == (Some(*node), *at)));
     let mut time_of = |fault: &Fault| {
         let Some(Target::Node(node)) = fault.target() else { return None };
         match fault.program()? {

@@ -1,13 +1,12 @@
 //! Traces in readable form: one line for each event, with frames in the protocol's own terms.
 
 use crate::base::user_error::UserError;
-pub(crate) use crate::run::descriptions::Descriptions;
-pub(crate) use crate::run::submissions::Submissions;
-use seedfast_boundary::{OWN_MESSAGES, ObservationKind, one_line};
-use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
-use seedfast_sim::{NOTICE, is_verdict_on_process};
+use crate::model::{self, Descriptions, ModelEvent, records};
+use seedfast_boundary::{ObservationKind, one_line};
+use seedfast_sim::is_verdict_on_process;
+use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader};
 use serde::{Deserialize, Serialize};
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::str::FromStr;
 
 /// A violation that the model of Linux detected: the invariant and what happened, separated by a line break.
@@ -72,97 +71,9 @@ pub fn matches_words(what: &EventKind<'_>, line: &str, words: &[String]) -> bool
     words.is_empty() || words.iter().any(matches)
 }
 
-/// Formats events one after the other. It stores frames, because the record of a receipt contains only the message's
-/// id.
-pub(crate) struct EventFormatter<'a> {
-    pub(crate) words: &'a Descriptions,
-    /// The sender and the bytes of each message.
-    payloads: HashMap<u64, (Actor, &'a [u8])>,
-    pub(crate) submissions: Submissions<'a>,
-    /// The descriptions of writes, by the indices of their events.
-    writes: HashMap<u64, &'a str>,
-}
-
-impl<'a> EventFormatter<'a> {
-    pub(crate) fn new(words: &'a Descriptions) -> Self {
-        EventFormatter {
-            words,
-            payloads: HashMap::new(),
-            submissions: Submissions::default(),
-            writes: HashMap::new(),
-        }
-    }
-
-    /// Stores what an event sends or writes.
-    pub(crate) fn add_event(&mut self, event: &Event<'a>) {
-        match &event.what {
-            EventKind::Send { frame, messages, .. } => {
-                self.payloads.extend(messages.iter().map(|sent| (sent.message, (event.who, *frame))));
-            }
-            EventKind::ClientRequest { sent, bytes, .. } | EventKind::Respond { sent, bytes, .. } => {
-                self.payloads.insert(sent.message, (event.who, *bytes));
-            }
-            _ => self.submissions.add_event(event, self.words),
-        }
-        if let Some(text) = self.submissions.of_event(event).and_then(|submission| submission.description) {
-            self.writes.insert(event.index, text);
-        }
-    }
-
-    /// Formats the event as a line.
-    pub(crate) fn format_event(&self, event: &Event<'a>) -> String {
-        if let EventKind::Observe { kind, bytes } = event.what
-            && kind == VIOLATION.0
-            && let Some((invariant, what)) = str::from_utf8(bytes).ok().and_then(|text| text.split_once('\n'))
-        {
-            let line = format!("{NOTICE}{invariant}: {}", what.replace('\n', " "));
-            return Event { what: logged_line(&line), ..*event }.to_string();
-        }
-        event.described(self.description(event).as_deref()).to_string()
-    }
-
-    fn description(&self, event: &Event<'a>) -> Option<String> {
-        match &event.what {
-            EventKind::Send { kind, frame, .. } => self.words.of_frame(event.who, *kind, frame),
-            EventKind::Turn { reason: TurnCause::Receive { message, kind, changed: None, .. }, .. } => {
-                let (sender, frame) = self.payloads.get(message)?;
-                self.words.of_frame(*sender, *kind, frame)
-            }
-            EventKind::ClientRequest { sent, bytes, .. } => {
-                self.words.of_request(Actor::Node(sent.to), bytes)
-            }
-            EventKind::Turn { reason: TurnCause::Request { message, .. }, .. } => {
-                let (_, bytes) = self.payloads.get(message)?;
-                self.words.of_request(event.who, bytes)
-            }
-            EventKind::Respond { bytes, .. } => self.words.of_response(event.who, bytes),
-            EventKind::Observe { kind, bytes } => self.words.of_step(*kind, bytes),
-            EventKind::ClientResponse { message, .. } => {
-                let (server, bytes) = self.payloads.get(message)?;
-                self.words.of_response(*server, bytes)
-            }
-            _ => self.writes.get(&event.index).copied().or(self.own_messages(event)).map(str::to_owned),
-        }
-    }
-
-    /// Returns what a turn has received from its own node. The trace has only the timer that delivers it.
-    pub(crate) fn own_messages(&self, event: &Event<'a>) -> Option<&'a str> {
-        self.words.of_write(event.index, OWN_MESSAGES)
-    }
-}
-
-fn logged_line(line: &str) -> EventKind<'_> {
-    EventKind::Observe { kind: ObservationKind::LOG.0, bytes: line.as_bytes() }
-}
-
 /// Formats a trace's hash as it is printed everywhere.
 pub fn hash(trace_hash: u128) -> String {
     format!("{trace_hash:032x}")
-}
-
-/// Returns the events of a trace, as far as they can be decoded.
-pub(crate) fn read(trace: &[u8]) -> impl Iterator<Item = Event<'_>> {
-    TraceReader::new(trace).into_iter().flatten().map_while(Result::ok)
 }
 
 /// Returns all lines that `filter` selects. `labels` replaces the texts of faults, by the indices of their events.
@@ -172,20 +83,21 @@ pub(crate) fn lines<'a>(
     labels: HashMap<u64, String>,
     filter: Filter<'a>,
 ) -> impl Iterator<Item = String> {
-    let mut formatter = EventFormatter::new(words);
     let mut struck = HashMap::new();
-    let with_library_lines = |turn: Event<'a>| {
-        let logged = |line: &'a String| Event { index: 0, what: logged_line(line), ..turn };
-        let lines: Vec<_> = words.library_lines(turn.index).iter().map(logged).collect();
-        std::iter::once(turn).chain(lines)
+    let with_library_lines = |event: ModelEvent<'a>| {
+        let logged = |line: &'a String| {
+            let what = EventKind::Observe { kind: ObservationKind::LOG.0, bytes: line.as_bytes() };
+            let record = Event { index: 0, what, ..event.record };
+            (record.to_string(), record)
+        };
+        let lines: Vec<_> = words.library_lines(event.index).iter().map(logged).collect();
+        std::iter::once((event.line(words), event.record)).chain(lines)
     };
-    read(trace).flat_map(with_library_lines).filter_map(move |event| {
-        formatter.add_event(&event);
+    model::read(trace).flat_map(with_library_lines).filter_map(move |(line, event)| {
         if let EventKind::Fault { number, target: Some(node), .. } = event.what {
             struck.insert(number, node);
         }
         let is_wanted = |line: &str| filter.lets_through(&event, &struck, line);
-        let line = formatter.format_event(&event);
         if let EventKind::Fault { number, target, .. } = event.what
             && let Some(text) = labels.get(&event.index)
         {
@@ -205,47 +117,14 @@ const EARLIER_FAULTS: usize = 8;
 /// Returns the last events up to and including number `end`, at most `count`, in lines that fit a terminal. The
 /// latest faults before them come first, because the cause of a violation is seldom among the last events.
 pub(crate) fn last_before(trace: &[u8], end: u64, count: usize, words: &Descriptions) -> Vec<String> {
-    let mut formatter = EventFormatter::new(words);
-    let (mut faults, mut last) = (Vec::new(), VecDeque::<Event<'_>>::new());
-    for event in read(trace) {
-        if event.index > end {
-            break;
-        }
-        if last.len() == count {
-            faults.extend(last.pop_front().filter(|event| matches!(event.what, EventKind::Fault { .. })));
-        }
-        last.push_back(event);
-    }
-    // Storing all messages of a long run would take longer than the run.
-    let received: Vec<u64> = last.iter().filter_map(|event| named_message(&event.what)).collect();
-    let oldest = received.iter().copied().min().unwrap_or(u64::MAX);
-    for event in read(trace).take(if received.is_empty() { 0 } else { end as usize }) {
-        let newest = match &event.what {
-            EventKind::Send { messages, .. } => messages.last(),
-            EventKind::ClientRequest { sent, .. } | EventKind::Respond { sent, .. } => Some(sent),
-            _ => continue,
-        };
-        if newest.is_some_and(|sent| sent.message >= oldest) {
-            formatter.add_event(&event);
-        }
-    }
-    let line = |event| shortened(&formatter.format_event(event));
-    let earlier = faults[faults.len().saturating_sub(EARLIER_FAULTS)..].iter().map(line);
+    let end = records(trace).take(end as usize).count() as u64;
+    let first = (end + 1).saturating_sub(count as u64);
+    let before = records(trace).take_while(|event| event.index < first);
+    let faults: Vec<_> = before.filter(|event| matches!(event.what, EventKind::Fault { .. })).collect();
+    let earlier = faults[faults.len().saturating_sub(EARLIER_FAULTS)..].iter().map(Event::to_string);
     let gap = (!faults.is_empty()).then(|| format!("{:>13}", "..."));
-    earlier.chain(gap).chain(last.iter().map(line)).collect()
-}
-
-/// Returns the id of the message that a record refers to.
-pub(crate) fn named_message(what: &EventKind<'_>) -> Option<u64> {
-    match what {
-        EventKind::Turn {
-            reason: TurnCause::Receive { message, .. } | TurnCause::Request { message, .. },
-            ..
-        }
-        | EventKind::ClientResponse { message, .. }
-        | EventKind::Stopped { message, .. } => Some(*message),
-        _ => None,
-    }
+    let last = model::read_excerpt(trace, first..=end).map(|event| event.line(words));
+    earlier.chain(gap).chain(last).map(|line| shortened(&line)).collect()
 }
 
 fn shortened(line: &str) -> String {
@@ -261,7 +140,7 @@ const HALTS: usize = 8;
 /// Returns why processes halted: each node's reasons once, in the order in which they first occurred.
 pub(crate) fn halts(trace: &[u8]) -> Vec<String> {
     let mut found: Vec<(String, u64)> = Vec::new();
-    for event in read(trace) {
+    for event in records(trace) {
         let EventKind::Halt { why } = event.what else { continue };
         let line = shortened(&format!("{}: {}", event.who, one_line(&String::from_utf8_lossy(why))));
         match found.iter_mut().find(|(earlier, _)| *earlier == line) {
@@ -331,23 +210,19 @@ pub(crate) fn at_offset(trace: &[u8], offset: u64, words: &Descriptions) -> Loca
 
 /// Returns the event with this number, counted from 1.
 pub(crate) fn numbered(trace: &[u8], number: u64, words: &Descriptions) -> LocatedEvent {
-    let mut formatter = EventFormatter::new(words);
     let (mut before, mut found) = (None, None);
-    for event in read(trace) {
-        formatter.add_event(&event);
+    for event in model::read_records(records(trace).take(number as usize)) {
         if event.index == number {
             found = Some(event);
-            break;
+        } else {
+            before = Some(event);
         }
-        before = Some(event);
     }
     LocatedEvent {
         number,
-        before: before.map(|event| shortened(&formatter.format_event(&event))),
-        text: found
-            .as_ref()
-            .map_or("(the trace ends here)".to_owned(), |event| formatter.format_event(event)),
-        origin: found.as_ref().map(Origin::of),
+        before: before.map(|event| shortened(&event.line(words))),
+        text: found.as_ref().map_or("(the trace ends here)".to_owned(), |event| event.line(words)),
+        origin: found.map(|event| Origin::of(&event.record)),
     }
 }
 
@@ -367,7 +242,7 @@ mod tests {
     #[test]
     fn every_byte_of_a_trace_belongs_to_an_event() {
         let (trace, words) = trace();
-        let first = read(&trace).next().expect("a valid event").offset;
+        let first = records(&trace).next().expect("a valid event").offset;
         let head = at_offset(&trace, first - 1, &words);
         assert_eq!((head.number, head.text.as_str()), (0, "(the head of the trace)"));
         let count = TraceReader::new(&trace).expect("a trace").count() as u64;

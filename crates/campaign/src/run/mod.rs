@@ -1,6 +1,5 @@
 //! Runs plans, one at a time or in a pool, and reads and compares their traces.
 
-mod descriptions;
 pub(crate) mod events;
 pub mod execute;
 pub mod executor;
@@ -12,7 +11,6 @@ pub(crate) mod pool;
 pub(crate) mod relatives;
 pub(crate) mod replayed;
 pub mod rerun;
-mod submissions;
 pub(crate) mod template;
 pub(crate) mod trial;
 pub(crate) mod triggers;

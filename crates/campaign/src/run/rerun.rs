@@ -2,8 +2,9 @@
 
 use crate::base::names::{self, Name};
 use crate::base::user_error::UserError;
+use crate::model::Descriptions;
+use crate::run::events;
 pub use crate::run::events::Origin;
-use crate::run::events::{self, Descriptions};
 use crate::run::execute::execute;
 use seedfast_sim::trace::{Compare, Memory, NoTrace, TraceSink};
 use seedfast_sim::{Outcome, Plan, Scenario, World};

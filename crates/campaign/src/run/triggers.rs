@@ -1,9 +1,9 @@
 //! Replaces the triggers of a plan by the faults that they inject in its run.
 
-use super::events;
 use super::rerun::Subject;
 use super::trial::Trial;
 use crate::base::user_error::UserError;
+use crate::model::records;
 use seedfast_sim::trace::EventKind;
 use seedfast_sim::{Fault, Nanos, Scenario, Schedule, Timed, World};
 
@@ -27,7 +27,7 @@ fn change_wait(timed: &mut Timed, change: &dyn Fn(Option<Nanos>) -> Option<Nanos
 /// after an edit of the protocol that rewords a line or renumbers its messages.
 pub(crate) fn add_deadlines(schedule: &mut Schedule, trace: &[u8]) {
     let indices = schedule.indices_by_number();
-    for event in events::read(trace) {
+    for event in records(trace) {
         if let EventKind::Fault { number, .. } = event.what
             && let Some(&Some(index)) = indices.get(number as usize)
         {
@@ -52,6 +52,6 @@ pub(crate) fn listed(scenario: &'static dyn Scenario, case: &Trial) -> Result<Op
         return Ok(None);
     }
     let mut listed = case.clone();
-    listed.plan.list_drawn_strikes(&mut events::read(&trace_of(scenario, case)?));
+    listed.plan.list_drawn_strikes(&mut records(&trace_of(scenario, case)?));
     Ok(Some(listed))
 }

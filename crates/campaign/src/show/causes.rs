@@ -1,10 +1,13 @@
 //! The edges between records that depend on each other: Lamport's happens-before relation, and additional edges where
 //! storage carries data from one incarnation to the next.
 
-use super::messages::ShownMessage;
-use seedfast_boundary::OperationId;
-use seedfast_sim::trace::{Actor, Event, EventKind, TurnCause};
-use std::collections::HashMap;
+use super::picture::Picture;
+use crate::model::{
+    MessageKind, ModelEvent, OperationKind, RunFact, StorageOperation, TurnInput, WriteStage,
+};
+use seedfast_sim::trace::Actor;
+use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
 
 /// The reason why a record had to come before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,57 +44,46 @@ pub(crate) struct Causes {
     last: HashMap<u8, u32>,
     /// The records of the crash and of the disk images from which the next incarnation of a node starts.
     ended: HashMap<u8, Vec<u32>>,
-    /// The records that an operation's completion depends on: its submission, then what the device did.
-    operations: HashMap<(u8, OperationId), StorageOperation>,
+    /// The last record in which a device has worked on an operation, by the record that submitted it.
+    progress: HashMap<u32, u32>,
     /// The last record that changed the contents of a device.
     contents: HashMap<(u8, u8), u32>,
     /// The last fault that struck each node.
     struck: HashMap<u8, u32>,
-    /// The node of each connection.
-    connections: HashMap<u64, u8>,
     /// The last crash of each node.
     crashes: HashMap<u8, u32>,
 }
 
-struct StorageOperation {
-    submitted: u32,
-    device: u8,
-    is_read: bool,
-    last: u32,
-}
-
 impl Causes {
-    /// Processes a record. `lane` is the record's own, `message` the one that it refers to, and `broke` the record
-    /// after which the run was judged broken, if this record is that verdict.
+    /// Processes the next record of `picture`, which has `lane`. `connections` are those that the picture shows.
     pub(crate) fn add_event(
         &mut self,
-        record: u32,
         lane: u8,
-        event: &Event<'_>,
-        message: Option<&ShownMessage>,
-        broke: Option<u32>,
+        event: &ModelEvent<'_>,
+        picture: &Picture,
+        connections: &HashSet<u64>,
     ) {
-        let mut edge = |from: u32, why| {
-            if from < record {
-                self.edges.push(Edge { to: record, from, why });
-            }
+        let record = picture.number_of(event.index);
+        let mut edge = |from: Option<u32>, why| {
+            self.edges.extend(from.filter(|from| *from < record).map(|from| Edge { to: record, from, why }));
         };
+        let shown = |event| Some(picture.record_of(event)? as u32);
+        let submitted = |operation: &Option<Rc<StorageOperation>>| {
+            shown(operation.as_ref().filter(|operation| operation.kind != OperationKind::Remote)?.submitted)
+        };
+        let latest = |submitted: Option<u32>| self.progress.get(&submitted?).copied().or(submitted);
+        let message = event.fact.arriving_message();
+        let sent = message.and_then(|message| shown(message.sent));
         // What a device does is not a step of the process: the process observes it when the operation completes, or in
         // its next incarnation.
-        match &event.what {
-            EventKind::Landed { device, op, .. }
-            | EventKind::Durable { device, op, .. }
-            | EventKind::Vanished { device, op, .. } => {
-                if let Some(operation) = self.operations.get_mut(&(lane, *op)) {
-                    edge(operation.submitted, EdgeKind::Storage);
-                    if matches!(event.what, EventKind::Durable { .. })
-                        && operation.last != operation.submitted
-                    {
-                        edge(operation.last, EdgeKind::Storage);
-                    }
-                    operation.last = record;
+        match &event.fact {
+            RunFact::Progress { device, operation, stage } => {
+                if let Some(submitted) = submitted(operation) {
+                    edge(Some(submitted), EdgeKind::Storage);
+                    let previous = self.progress.insert(submitted, record);
+                    edge(previous.filter(|_| *stage == WriteStage::Durable), EdgeKind::Storage);
                 }
-                if let EventKind::Vanished { .. } = event.what {
+                if *stage == WriteStage::Lost {
                     // The next incarnation starts without this write.
                     self.ended.entry(lane).or_default().push(record);
                 } else {
@@ -99,87 +91,49 @@ impl Causes {
                 }
                 return;
             }
-            EventKind::Image { device, writes } => {
-                if let Some(crash) = self.crashes.get(&lane) {
-                    edge(*crash, EdgeKind::Restart);
-                }
-                let mut operations: Vec<_> = writes.iter().map(|write| write.op).collect();
+            RunFact::Image { device, operations, .. } => {
+                edge(self.crashes.get(&lane).copied(), EdgeKind::Restart);
+                let mut operations: Vec<_> = operations.iter().map(submitted).collect();
                 operations.dedup();
-                for op in operations {
-                    if let Some(operation) = self.operations.get(&(lane, op)) {
-                        edge(operation.last, EdgeKind::Storage);
-                    }
-                }
+                operations.into_iter().for_each(|submitted| edge(latest(submitted), EdgeKind::Storage));
                 self.contents.insert((lane, *device), record);
                 self.ended.entry(lane).or_default().push(record);
                 return;
             }
-            EventKind::Stopped { .. } => {
-                if let Some(message) = message {
-                    edge(message.sent, EdgeKind::Message);
-                }
-                return;
-            }
-            EventKind::Fault { target, .. } => {
-                if let Some(node) = target {
-                    self.struck.insert(*node, record);
-                }
-                return;
-            }
-            EventKind::Verdict { .. } => {
-                if let Some(broke) = broke {
-                    edge(broke, EdgeKind::Judge);
-                }
-                return;
-            }
+            RunFact::Intercept(_) => return edge(sent, EdgeKind::Message),
+            RunFact::Fault { target } => return self.struck.extend(target.map(|node| (node, record))),
+            RunFact::Verdict => return edge(picture.broke, EdgeKind::Judge),
             _ if event.who == Actor::World => return,
             _ => {}
         }
-        let begins = matches!(event.what, EventKind::Turn { reason: TurnCause::Start { .. }, .. });
-        if begins {
-            self.ended
-                .remove(&lane)
-                .unwrap_or_default()
-                .into_iter()
-                .for_each(|end| edge(end, EdgeKind::Restart));
-        } else if let Some(last) = self.last.get(&lane) {
-            edge(*last, EdgeKind::Order);
+        let previous = self.last.insert(lane, record);
+        if let (Actor::Node(_), RunFact::Turn { input: TurnInput::Start(_), .. }) = (event.who, &event.fact) {
+            self.ended.remove(&lane).into_iter().flatten().for_each(|end| edge(Some(end), EdgeKind::Restart));
+        } else {
+            edge(previous, EdgeKind::Order);
         }
-        self.last.insert(lane, record);
-        if let (Some(message), true) = (message, is_arrival(&event.what)) {
-            edge(message.sent, EdgeKind::Message);
-        }
-        match &event.what {
-            EventKind::Submit { op, device, .. } | EventKind::Read { op, device, .. } => {
-                let is_read = matches!(event.what, EventKind::Read { .. });
-                let operation =
-                    StorageOperation { submitted: record, device: *device, is_read, last: record };
-                self.operations.insert((lane, *op), operation);
+        match &event.fact {
+            RunFact::Turn { input: TurnInput::Message(delivery), .. }
+                if !matches!(delivery.kind, MessageKind::Close { .. }) =>
+            {
+                edge(sent, EdgeKind::Message);
             }
-            EventKind::Turn { reason: TurnCause::Completed { op, .. }, .. } => {
-                if let Some(operation) = self.operations.get(&(lane, *op)) {
-                    edge(operation.last, EdgeKind::Storage);
-                    let seen = self.contents.get(&(lane, operation.device)).filter(|_| operation.is_read);
-                    if let Some(contents) = seen.filter(|contents| **contents != operation.last) {
-                        edge(*contents, EdgeKind::Storage);
-                    }
-                }
+            RunFact::Turn { input: TurnInput::Completion { operation, .. }, .. } => {
+                let Some(last) = latest(submitted(operation)) else { return };
+                edge(Some(last), EdgeKind::Storage);
+                let read = operation.as_ref().filter(|operation| operation.kind == OperationKind::Read);
+                let seen = read.and_then(|read| self.contents.get(&(lane, read.device)));
+                edge(seen.copied().filter(|contents| *contents != last), EdgeKind::Storage);
             }
-            EventKind::Down { .. } => {
-                if let Some(fault) = self.struck.get(&lane) {
-                    edge(*fault, EdgeKind::Fault);
-                }
+            RunFact::Turn { input: TurnInput::BrokenConnection(connection, Some(ends)), .. }
+                if connections.contains(connection) =>
+            {
+                edge(self.crashes.get(&ends.node).copied(), EdgeKind::Connection);
+            }
+            RunFact::Stop { .. } => {
+                edge(self.struck.get(&lane).copied(), EdgeKind::Fault);
                 self.crashes.insert(lane, record);
                 self.ended.entry(lane).or_default().push(record);
-            }
-            EventKind::ClientRequest { connection, sent, .. } => {
-                self.connections.insert(*connection, sent.to);
-            }
-            EventKind::ClientClosed { connection } => {
-                let crash = self.connections.get(connection).and_then(|node| self.crashes.get(node));
-                if let Some(crash) = crash {
-                    edge(*crash, EdgeKind::Connection);
-                }
             }
             _ => {}
         }
@@ -189,15 +143,4 @@ impl Causes {
     pub(crate) fn into_edges(self) -> Vec<Edge> {
         self.edges
     }
-}
-
-/// Whether a message arrives in this record.
-pub(crate) fn is_arrival(what: &EventKind<'_>) -> bool {
-    matches!(
-        what,
-        EventKind::Turn {
-            reason: TurnCause::Receive { .. } | TurnCause::Request { .. } | TurnCause::Closed { .. },
-            ..
-        } | EventKind::ClientResponse { .. }
-    )
 }

@@ -51,7 +51,7 @@ pub(crate) fn encode(picture: &Picture, head: &Value) -> Value {
         "lane": picture.records.iter().map(|record| lane(record.lane)).collect::<Vec<_>>(),
         "incarnation": picture.records.iter().map(|record| record.incarnation).collect::<Vec<_>>(),
         "head": picture.records.iter().zip(0_u32..).map(|(record, n)| n - record.head).collect::<Vec<_>>(),
-        "code": picture.records.iter().map(|record| codes.place(&record.code)).collect::<Vec<_>>(),
+        "code": picture.records.iter().map(|record| codes.place(record.code)).collect::<Vec<_>>(),
         "text": picture.records.iter().map(|record| texts.place(&record.text)).collect::<Vec<_>>(),
     });
     let clocks = json!({

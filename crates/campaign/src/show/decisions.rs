@@ -132,7 +132,7 @@ impl Drawing {
             .unzip();
         let message =
             self.picture.messages.iter().rfind(|message| message.received.contains(&Some(number as u32)));
-        let input = match record.code.as_str() {
+        let input = match record.code {
             "receive" | "request" if let Some(message) = message => {
                 let again = if message.received[1] == Some(number as u32) { " again" } else { "" };
                 format!("receives{again} from {}: {}", self.lane_name(message.from), message.words)

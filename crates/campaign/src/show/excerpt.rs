@@ -27,7 +27,7 @@ pub(crate) struct WindowExcerpt {
 pub(super) fn causal_past(picture: &Picture) -> Vec<bool> {
     let is_root = |number, code: &str| code == "fault" || picture.broke.is_none_or(|broke| broke == number);
     let mut past: Vec<_> =
-        picture.records.iter().zip(0..).map(|(record, number)| is_root(number, &record.code)).collect();
+        picture.records.iter().zip(0..).map(|(record, number)| is_root(number, record.code)).collect();
     for edge in picture.edges.iter().rev() {
         past[edge.from as usize] |= past[edge.to as usize];
     }
@@ -56,7 +56,7 @@ impl Drawing {
         let idle = idle.filter_map(|fault| self.picture.record_of(fault.event)).collect::<BTreeSet<_>>();
         let shown = (0..records.len()).filter(|record| !idle.contains(record));
         let mut events = Vec::from_iter(shown.map(|record| (&records[record], &past[record])));
-        events.retain(|(record, _)| !BOOKKEEPING.contains(&record.code.as_str()));
+        events.retain(|(record, _)| !BOOKKEEPING.contains(&record.code));
         let is_causal =
             events.iter().any(|(record, is_past)| (first..=last).contains(&record.at) && **is_past);
         events.retain(|(_, is_past)| **is_past || !is_causal);
@@ -121,7 +121,7 @@ impl Drawing {
             let who = format!("{:<width$}", self.lane_name(record.lane));
             // A secret that is cut would no longer be recognised.
             let what = mask_data(&record.text);
-            let text = match record.code.as_str() {
+            let text = match record.code {
                 _ if !is_story => format!("{:>14}  {who}  {what}", time(at).to_string()),
                 "timer" => WindowLine::story_text(at, &who, "a timer expires"),
                 _ => WindowLine::story_text(at, &who, &what),

@@ -1,10 +1,10 @@
-//! Messages from sender to receiver: each has an id that the records of its sending, arrival and interception contain.
+//! The messages of a run as a picture shows them: between lanes and records, and in words.
 
-use super::record::WORLD;
-use crate::run::events::Descriptions;
+use super::picture::Picture;
+use super::record::{WORLD, lane};
+use crate::model::{MessageKind, RunMessage};
 use seedfast_boundary::LINK_CONTROL;
-use seedfast_sim::trace::{Actor, Event, EventKind, SendOutcome, TurnCause};
-use std::collections::HashMap;
+use seedfast_sim::trace::Actor;
 
 /// A message and what became of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +40,53 @@ pub(crate) struct ShownMessage {
 }
 
 impl ShownMessage {
+    /// Returns a message to `to` whose send is in the picture. [`Self::finish`] adds what becomes of it.
+    pub(super) fn new(
+        message: &RunMessage,
+        to: Actor,
+        bytes: &[u8],
+        description: Option<String>,
+        picture: &Picture,
+    ) -> Self {
+        let kind = match message.kind {
+            MessageKind::Frame(kind) => Class::Kind(kind),
+            MessageKind::Request { .. } => Class::Request,
+            MessageKind::Response { .. } => Class::Response,
+            MessageKind::Close { .. } => Class::Close,
+        };
+        let is_frame = matches!(kind, Class::Kind(_));
+        // A receiver that does not exist has no lane.
+        let is_absent = matches!(to, Actor::Node(node) if node >= picture.nodes);
+        let outcome = message.outcome;
+        ShownMessage {
+            id: outcome.message,
+            from: lane(message.from, picture.nodes),
+            to: if is_absent { WORLD } else { lane(to, picture.nodes) },
+            kind,
+            sent: picture.number_of(message.sent),
+            fate: outcome.fate,
+            due: [outcome.at, outcome.copy].map(|at| at.map(|at| at.as_nanos())),
+            received: [None; 2],
+            damaged: [false; 2],
+            stopped: None,
+            size: bytes.len() as u32,
+            is_client_value: !is_frame && description.is_some(),
+            slots: description.as_deref().filter(|_| is_frame).and_then(slots),
+            words: description
+                .unwrap_or_else(|| if kind == Class::Close { String::new() } else { raw(bytes) }),
+        }
+    }
+
+    pub(super) fn finish(self, message: &RunMessage, picture: &Picture) -> Self {
+        let course = message.course.get();
+        ShownMessage {
+            received: course.received.map(|turn| Some(picture.number_of(turn?))),
+            damaged: course.damaged,
+            stopped: course.intercepted.map(|(event, why)| (picture.number_of(event), why)),
+            ..self
+        }
+    }
+
     /// Whether it only maintains an ordered link. A segment of a stream may have several frames.
     pub(super) fn is_link_control(&self) -> bool {
         self.words.split(", ").all(|frame| frame.starts_with(LINK_CONTROL))
@@ -59,131 +106,8 @@ pub(crate) enum Class {
     Close,
 }
 
-/// Collects messages while records are processed in order.
-pub(crate) struct Messages<'a> {
-    words: &'a Descriptions,
-    nodes: u8,
-    all: Vec<ShownMessage>,
-    by_name: HashMap<u64, usize>,
-    /// The client's lane and the close message of each connection.
-    connections: HashMap<u64, (u8, Option<u64>)>,
-}
-
 /// Maximum number of bytes that are shown of a payload without a description.
 const SHOWN: usize = 64;
-
-impl<'a> Messages<'a> {
-    pub(crate) fn new(words: &'a Descriptions, nodes: u8) -> Self {
-        let (all, by_name, connections) = (Vec::new(), HashMap::new(), HashMap::new());
-        Messages { words, nodes, all, by_name, connections }
-    }
-
-    /// Processes a record; `lane` is the record's own.
-    pub(crate) fn add_event(&mut self, record: u32, lane: u8, event: &Event<'a>) {
-        match &event.what {
-            EventKind::Send { kind, frame, messages, .. } => {
-                let words = self.words.of_frame(event.who, *kind, frame);
-                let slots = words.as_deref().and_then(slots);
-                let words = words.unwrap_or_else(|| raw(frame));
-                for sent in messages {
-                    let message = self.message(record, (lane, sent.to), Class::Kind(*kind), sent, frame);
-                    self.insert(ShownMessage { words: words.clone(), slots, ..message });
-                }
-            }
-            EventKind::Respond { connection, sent, bytes } => {
-                let client = self.connections.get(connection).map_or(WORLD, |(client, _)| *client);
-                let message = self.message(record, (lane, client), Class::Response, sent, bytes);
-                self.insert_value(message, self.words.of_response(event.who, bytes), bytes);
-            }
-            EventKind::ClientRequest { connection, sent, bytes, .. } => {
-                self.connections.insert(*connection, (lane, None));
-                let message = self.message(record, (lane, sent.to), Class::Request, sent, bytes);
-                self.insert_value(message, self.words.of_request(Actor::Node(sent.to), bytes), bytes);
-            }
-            EventKind::ClientClose { connection, sent } => {
-                self.connections.insert(*connection, (lane, Some(sent.message)));
-                let message = self.message(record, (lane, sent.to), Class::Close, sent, &[]);
-                self.insert(message);
-            }
-            EventKind::Turn { reason: TurnCause::Receive { message, changed, .. }, .. } => {
-                self.arrive(*message, record, changed.is_some());
-            }
-            EventKind::Turn { reason: TurnCause::Request { message, .. }, .. }
-            | EventKind::ClientResponse { message, .. } => self.arrive(*message, record, false),
-            EventKind::Turn { reason: TurnCause::Closed { connection }, .. } => {
-                if let Some((_, Some(message))) = self.connections.get(connection) {
-                    self.arrive(*message, record, false);
-                }
-            }
-            EventKind::Stopped { message, why } => {
-                if let Some(found) = self.find(*message) {
-                    found.stopped = Some((record, why));
-                }
-            }
-            _ => {}
-        }
-    }
-
-    /// Returns the message with this id.
-    pub(crate) fn named(&self, id: u64) -> Option<&ShownMessage> {
-        self.by_name.get(&id).map(|place| &self.all[*place])
-    }
-
-    /// Returns all messages in the order in which they were sent.
-    pub(crate) fn into_all(self) -> Vec<ShownMessage> {
-        self.all
-    }
-
-    fn message(
-        &self,
-        record: u32,
-        (from, to): (u8, u8),
-        kind: Class,
-        sent: &SendOutcome,
-        bytes: &[u8],
-    ) -> ShownMessage {
-        // A receiver that does not exist has no lane.
-        let to = if kind != Class::Response && to >= self.nodes { WORLD } else { to };
-        ShownMessage {
-            id: sent.message,
-            from,
-            to,
-            kind,
-            sent: record,
-            fate: sent.fate,
-            due: [sent.at, sent.copy].map(|at| at.map(|at| at.as_nanos())),
-            received: [None; 2],
-            damaged: [false; 2],
-            stopped: None,
-            size: bytes.len() as u32,
-            words: String::new(),
-            is_client_value: false,
-            slots: None,
-        }
-    }
-
-    fn insert_value(&mut self, message: ShownMessage, value: Option<String>, bytes: &[u8]) {
-        let is_client_value = value.is_some();
-        self.insert(ShownMessage { words: value.unwrap_or_else(|| raw(bytes)), is_client_value, ..message });
-    }
-
-    fn insert(&mut self, message: ShownMessage) {
-        self.by_name.insert(message.id, self.all.len());
-        self.all.push(message);
-    }
-
-    fn find(&mut self, id: u64) -> Option<&mut ShownMessage> {
-        self.by_name.get(&id).map(|place| &mut self.all[*place])
-    }
-
-    fn arrive(&mut self, id: u64, record: u32, damaged: bool) {
-        if let Some(message) = self.find(id) {
-            let copy = usize::from(message.received[0].is_some());
-            message.received[copy] = Some(record);
-            message.damaged[copy] = damaged;
-        }
-    }
-}
 
 /// Formats the bytes of a message without a description: printable characters unchanged, the others escaped.
 fn raw(bytes: &[u8]) -> String {

@@ -1,6 +1,6 @@
 //! The `show` command: one run as a picture, in one HTML file that opens from disk.
 //!
-//! [`picture`] collects the trace's contents ([`messages`] from sender to receiver, [`causes`] for the happens-before
+//! [`picture`] collects the events of the run's model ([`messages`] on their lanes, [`causes`] for the happens-before
 //! relation, [`spans`] of faults, [`steps`] of the protocol as the scene describes them), [`columns`] encodes it
 //! compactly, and [`page`] inserts it into the template of `crates/campaign/assets/`.
 
@@ -31,10 +31,11 @@ use crate::base::user_error::UserError;
 use crate::base::watchdog;
 use crate::base::{panics, secrets};
 use crate::explain;
-use crate::explain::faults::{self, InjectedFault};
+use crate::explain::faults;
 use crate::explain::operations::{self, PlottedOperation};
+use crate::model::faults::InjectedFault;
+use crate::model::{self, Descriptions, RunFact};
 use crate::options::Show;
-use crate::run::events::{self, Descriptions};
 use crate::run::execute;
 use crate::run::failure_kind::FailureKind;
 use crate::run::known;
@@ -46,7 +47,7 @@ use crate::store::target;
 use picture::{MOST_RECORDS, Picture, PictureUse, RunResults};
 use seedfast_boundary::ObservationKind;
 use seedfast_sim::explanation::{Explanation, ExplanationRequest};
-use seedfast_sim::trace::{EventKind, Memory};
+use seedfast_sim::trace::Memory;
 use seedfast_sim::{
     FailureName, Nanos, NoTrace, Outcome, Plan, RunOutput, RunRequest, Scenario, StateChange, World,
     with_state_changes,
@@ -236,7 +237,7 @@ fn draw(
     }
     let mut instants = Vec::new();
     if purpose == PictureUse::Page {
-        instants.extend(events::read(&memory.0).map(|event| event.at.as_nanos()));
+        instants.extend(model::records(&memory.0).map(|record| record.at.as_nanos()));
         instants.dedup();
     }
     let head = head(scenario, seed, plan, &outcome, is_judged_at_end);
@@ -263,10 +264,10 @@ fn is_storm(outcome: &Outcome) -> bool {
 /// Returns the number of the last event that is a fault, a line, a step of the protocol or a change of a state.
 fn last_news(trace: &[u8], state_changes: &[StateChange]) -> usize {
     let mut last = state_changes.last().map_or(0, |change| change.event);
-    for event in events::read(trace) {
-        match event.what {
-            EventKind::Observe { kind, .. } if kind == ObservationKind::PROBE.0 => {}
-            EventKind::Observe { .. } | EventKind::Fault { .. } | EventKind::Down { .. } => {
+    for event in model::read(trace) {
+        match event.fact {
+            RunFact::Observe { kind: ObservationKind::PROBE, .. } => {}
+            RunFact::Observe { .. } | RunFact::Fault { .. } | RunFact::Stop { .. } => {
                 last = last.max(event.index)
             }
             _ => {}

@@ -1,16 +1,21 @@
-//! Everything that a picture shows, collected from the trace in one pass.
+//! Everything that a picture shows, collected from the model of its run in one pass.
 
 use super::causes::{Causes, Edge};
-use super::messages::{Class, Messages, ShownMessage};
+use super::messages::{Class, ShownMessage};
 use super::record::{self, RecordDetail, ShownRecord, WORLD};
 use super::steps::{self, ExplainedStep, RawObservation};
 use super::{columns, spans};
-use crate::explain::faults::{self, FaultWording, InjectedFault};
-use crate::run::events::{Descriptions, EventFormatter, Submissions, named_message};
-use seedfast_boundary::IDLE_MARK;
-use seedfast_sim::trace::{Actor, Event, EventKind, TraceReader, TurnCause};
+use crate::model::faults::{FaultWording, InjectedFault, NodeStop, RunPeriods};
+use crate::model::{
+    self, Descriptions, MessageKind, ModelEvent, OperationKind, RunFact, RunMessage, StorageOperation,
+    TurnInput,
+};
+use seedfast_boundary::{IDLE_MARK, ObservationKind};
+use seedfast_sim::trace::{Actor, ImageWrite, TraceReader};
 use seedfast_sim::{BTreeMap, Broken, Nanos, Plan, Scenario, Schedule, WALL_EPOCH};
 use serde::Serialize;
+use std::collections::HashSet;
+use std::rc::Rc;
 
 /// The results of one run from which a picture is made.
 pub(crate) struct RunResults<'a> {
@@ -122,12 +127,12 @@ impl Picture {
     ) -> Self {
         let Ok(reader) = TraceReader::new(ran.trace) else { return Picture::default() };
         let (nodes, clients) = (reader.nodes(), reader.clients());
-        let total = total.unwrap_or_else(|| reader.clone().map_while(Result::ok).count());
+        let records = model::records(ran.trace);
+        let total = total.unwrap_or_else(|| records.clone().count());
         let most = most.min(total);
         let mut left_out = total.saturating_sub(most);
         if let Some(focus) = focus {
-            let earlier =
-                reader.clone().map_while(Result::ok).take_while(|event| event.at.as_nanos() <= focus);
+            let earlier = records.clone().take_while(|record| record.at.as_nanos() <= focus);
             left_out = left_out.min(earlier.count().saturating_sub(most / 2));
         }
         let mut picture = Picture { nodes, clients, left_out: left_out as u64, ..Picture::default() };
@@ -135,16 +140,15 @@ impl Picture {
         // to them are shown without the other half.
         let broke = ran.broken.and_then(|broken| broken.event.checked_sub(left_out as u64 + 1));
         picture.broke = broke.filter(|_| !ran.is_judged_at_end).map(|record| record as u32);
-        let mut gather = PictureBuilder { purpose, ..PictureBuilder::new(ran.words, nodes) };
-        for (place, event) in reader.map_while(Result::ok).take(left_out + most).enumerate() {
-            match purpose {
-                PictureUse::Page => gather.formatter.add_event(&event),
-                // An operation that was submitted that early has completed.
-                PictureUse::Timeline if place + most < left_out => {}
-                PictureUse::Timeline => gather.formatter.submissions.add_event(&event, ran.words),
-            }
-            if let Some(record) = place.checked_sub(left_out) {
-                gather.add_event(record as u32, &event, &mut picture);
+        let skipped = match purpose {
+            PictureUse::Page => 0,
+            // An operation that was submitted that early has completed.
+            PictureUse::Timeline => left_out.saturating_sub(most),
+        };
+        let mut gather = PictureBuilder::new(purpose);
+        for event in model::read_records(records.take(left_out + most).skip(skipped)) {
+            if event.index > picture.left_out {
+                gather.add_event(&event, ran.words, &mut picture);
             }
         }
         picture.steps = steps::explain(ran.lines, &gather.seen);
@@ -154,6 +158,11 @@ impl Picture {
             picture.records[*record as usize].text = format!("  observe     {}", step.text);
         }
         picture
+    }
+
+    /// Returns the record of an event that is not left out.
+    pub(super) fn number_of(&self, event: u64) -> u32 {
+        (event - self.left_out - 1) as u32
     }
 
     /// Returns the record of an event of the trace, unless it is left out.
@@ -175,9 +184,9 @@ impl Picture {
 
     fn add_faults(&mut self, ran: &RunResults<'_>) {
         let wording = self.wording(ran.scenario, &ran.plan.schedule);
-        let (faults, stops) = faults::injected_with_stops(&ran.plan.schedule, ran.trace, &wording);
+        let RunPeriods { faults, stops, .. } = RunPeriods::of(&ran.plan.schedule, ran.trace, &wording);
         self.faults = faults;
-        for (event, cause) in stops {
+        for NodeStop { event, cause, .. } in stops {
             let Some(number) = self.record_of(event) else { continue };
             let ShownRecord { text, detail, .. } = &mut self.records[number];
             // What follows counts the outputs that the stop has cut off.
@@ -200,22 +209,24 @@ impl Picture {
     }
 }
 
-pub(super) struct PictureBuilder<'a> {
+pub(super) struct PictureBuilder {
     purpose: PictureUse,
-    formatter: EventFormatter<'a>,
-    messages: Messages<'a>,
+    /// In the order of their sends. In a trace, that is the order of their ids.
+    messages: Vec<(ShownMessage, Rc<RunMessage>)>,
+    /// The connections on which a client sends within the picture. It shows the clients of no others.
+    connections: HashSet<u64>,
     causes: Causes,
     seen: Vec<RawObservation>,
     /// The record that began the current step, by lane.
     heads: [u32; 256],
 }
 
-impl<'a> PictureBuilder<'a> {
-    pub(super) fn new(words: &'a Descriptions, nodes: u8) -> Self {
+impl PictureBuilder {
+    pub(super) fn new(purpose: PictureUse) -> Self {
         PictureBuilder {
-            purpose: PictureUse::Page,
-            formatter: EventFormatter::new(words),
-            messages: Messages::new(words, nodes),
+            purpose,
+            messages: Vec::new(),
+            connections: HashSet::new(),
             causes: Causes::default(),
             seen: Vec::new(),
             heads: [0; 256],
@@ -224,110 +235,110 @@ impl<'a> PictureBuilder<'a> {
 
     pub(super) fn finish(self, picture: &mut Picture) {
         picture.end = picture.records.last().map_or(0, |record| record.at);
-        picture.messages = self.messages.into_all();
+        let messages = self.messages.into_iter().map(|(shown, message)| shown.finish(&message, picture));
+        picture.messages = messages.collect();
         picture.edges = self.causes.into_edges();
     }
 
-    pub(super) fn add_event(&mut self, number: u32, event: &Event<'a>, picture: &mut Picture) {
-        let at = event.at.as_nanos();
+    pub(super) fn add_event(&mut self, event: &ModelEvent<'_>, words: &Descriptions, picture: &mut Picture) {
+        let ModelEvent { at, incarnation, ref fact, .. } = *event;
+        let number = picture.number_of(event.index);
         let mut lane = record::lane(event.who, picture.nodes);
-        self.messages.add_event(number, lane, event);
-        let message = named_message(&event.what).and_then(|name| self.messages.named(name));
-        self.causes.add_event(number, lane, event, message, picture.broke);
-        match &event.what {
-            EventKind::Turn { local, .. } if self.purpose == PictureUse::Page => {
+        self.causes.add_event(lane, event, picture, &self.connections);
+        match fact {
+            RunFact::Turn { clocks: Some(local), .. } if self.purpose == PictureUse::Page => {
                 picture.clocks.push(Clocks {
                     record: number,
                     monotonic: local.monotonic.as_nanos(),
                     wall_ahead: local.wall.0.wrapping_sub(WALL_EPOCH).saturating_sub_unsigned(at),
                 })
             }
-            EventKind::Image { device, writes } => {
-                let writes = writes
-                    .iter()
-                    .map(|write| image_write(write, event.who, &self.formatter.submissions))
-                    .collect();
-                picture.images.push(CrashImage { record: number, device: *device, writes });
-            }
-            EventKind::Observe { kind, .. } if *kind < 253 => {
-                if let Actor::Node(node) = event.who {
-                    let incarnation = event.incarnation;
-                    self.seen.push(RawObservation { record: number, at, node, incarnation, kind: *kind });
+            RunFact::Send { kind, bytes, messages } => {
+                if let MessageKind::Request { connection, .. } | MessageKind::Close { connection } = kind {
+                    self.connections.insert(*connection);
+                }
+                let has_lane = !matches!(kind, MessageKind::Response { connection } if !self.connections.contains(connection));
+                let description = event.description(words);
+                for message in messages {
+                    let to = if has_lane { message.to } else { Actor::World };
+                    let shown = ShownMessage::new(message, to, bytes, description.clone(), picture);
+                    self.messages.push((shown, message.clone()));
                 }
             }
+            RunFact::Image { device, writes, operations } => {
+                let writes = writes
+                    .iter()
+                    .zip(operations)
+                    .map(|(write, operation)| image_write(write, operation.as_deref(), words));
+                picture.images.push(CrashImage { record: number, device: *device, writes: writes.collect() });
+            }
+            RunFact::Observe { kind, .. } if *kind < ObservationKind::LOG => {
+                self.seen.push(RawObservation { record: number, at, node: lane, incarnation, kind: kind.0 });
+            }
             // A stopped message belongs to the lane where it would have arrived.
-            EventKind::Stopped { .. } => lane = message.map_or(WORLD, |message| message.to),
+            RunFact::Intercept(Some(message)) => {
+                let place =
+                    self.messages.binary_search_by_key(&message.outcome.message, |(shown, _)| shown.id);
+                lane = place.map_or(WORLD, |place| self.messages[place].0.to);
+            }
             _ => {}
         }
-        let sentence = match event.what {
-            EventKind::Turn { reason: TurnCause::Timer { .. }, .. } => {
-                self.formatter.own_messages(event).map(|text| format!("receives its own {text}"))
+        let sentence = match fact {
+            RunFact::Turn { input: TurnInput::Timer(_), .. } => {
+                event.description(words).map(|text| format!("receives its own {text}"))
             }
-            EventKind::Observe { kind, bytes } => {
-                self.formatter.words.of_step(kind, bytes).map(|text| format!("step: {text}"))
-            }
-            _ => storage_sentence(event, &self.formatter.submissions),
+            RunFact::Observe { .. } => event.description(words).map(|text| format!("step: {text}")),
+            _ => storage_sentence(fact, words),
         };
-        let has_text =
-            self.purpose == PictureUse::Page || (sentence.is_none() && record::is_quoted(&event.what));
-        let text = if has_text {
-            record::without_columns(event, &self.formatter.format_event(event))
-        } else {
-            String::new()
-        };
-        let slot = usize::from(lane);
-        if !record::is_output(&event.what, &text) {
-            self.heads[slot] = number;
+        let code = event.name();
+        let is_quoted = || sentence.is_none() && matches!(code, "log" | "probe" | "halt" | "completed");
+        let has_text = self.purpose == PictureUse::Page || is_quoted();
+        if !fact.is_output() {
+            self.heads[usize::from(lane)] = number;
         }
-        let code = record::code(event, &text);
-        let head = if matches!(event.what, EventKind::Stopped { .. }) { number } else { self.heads[slot] };
-        let submission = self.formatter.submissions.of_event(event);
-        let detail = match RecordDetail::of(&event.what) {
-            // A write that fails matters, whatever it contains.
-            None if matches!(event.what, EventKind::Turn { .. }) => None,
-            _ if submission.is_some_and(|submission| submission.description == Some(IDLE_MARK)) => {
-                Some(RecordDetail::IdleMark)
-            }
-            detail => detail,
-        };
         picture.records.push(ShownRecord {
             at,
             lane,
-            incarnation: event.incarnation,
-            head,
+            incarnation,
+            head: self.heads[usize::from(lane)],
             code,
-            text,
-            detail,
+            text: if has_text { event.text(words) } else { String::new() },
+            detail: RecordDetail::of(fact, words),
             sentence,
-            library_lines: self.formatter.words.library_lines(event.index).to_vec(),
+            library_lines: words.library_lines(event.index).to_vec(),
         });
     }
 }
 
-fn storage_sentence(event: &Event<'_>, submissions: &Submissions<'_>) -> Option<String> {
-    let submission = submissions.of_event(event)?;
-    let contents = submission.contents();
-    Some(match &event.what {
-        EventKind::Turn { reason: TurnCause::Completed { result, .. }, .. } => {
-            let result = if *result == "done" { "done".to_owned() } else { format!("failed ({result})") };
-            format!("{} {result}: {contents}", if submission.syncs { "sync" } else { "write" })
+fn storage_sentence(fact: &RunFact<'_>, words: &Descriptions) -> Option<String> {
+    let submission = fact.submission()?;
+    let contents = submission.contents(words);
+    Some(match fact {
+        RunFact::Turn { input: TurnInput::Completion { failure, .. }, .. } => {
+            let result = failure.map_or_else(|| "done".to_owned(), |why| format!("failed ({why})"));
+            format!(
+                "{} {result}: {contents}",
+                if submission.kind == OperationKind::Sync { "sync" } else { "write" }
+            )
         }
-        EventKind::Vanished { .. } => format!("loses {contents}"),
-        what if RecordDetail::of(what) == Some(RecordDetail::Write) => format!("writes {contents}"),
-        _ => format!("syncs {contents}"),
+        RunFact::Progress { .. } => format!("loses {contents}"),
+        _ if submission.writes.is_empty() => format!("syncs {contents}"),
+        _ => format!("writes {contents}"),
     })
 }
 
 fn image_write(
-    write: &seedfast_sim::trace::ImageWrite<'_>,
-    node: Actor,
-    submissions: &Submissions<'_>,
+    write: &ImageWrite<'_>,
+    operation: Option<&StorageOperation>,
+    words: &Descriptions,
 ) -> CrashImageWrite {
     let survived = |unit: u32| write.survived[unit as usize / 8] >> (unit % 8) & 1 == 1;
     CrashImageWrite {
         op: format!("{}.{}", write.op.incarnation.0, write.op.number),
-        contents: match submissions.get(node, write.op) {
-            Some(submission) if submission.wrote(write.at) => submission.contents(),
+        contents: match operation {
+            Some(operation) if operation.writes.iter().any(|(at, _)| *at == write.at) => {
+                operation.contents(words)
+            }
             _ => format!("the write at {}", write.at),
         },
         step: write.step,

@@ -1,6 +1,6 @@
 //! Faults as the bars of a picture.
 
-use crate::explain::faults::{FaultCourse, InjectedFault};
+use crate::model::faults::{FaultCourse, InjectedFault};
 use seedfast_sim::{Fault, Nanos};
 use serde_json::{Value, json};
 

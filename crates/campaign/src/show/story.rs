@@ -19,8 +19,8 @@ use super::picture::Picture;
 use super::record::{RecordDetail, ShownRecord};
 use super::{Drawing, anomaly, is_storm};
 use crate::base::text::{clipped, with_short_sets};
-use crate::explain::faults::{FaultCourse, InjectedFault, StopCause};
 use crate::explain::seconds;
+use crate::model::faults::{FaultCourse, InjectedFault, StopCause};
 use relevance::{LINE_WEIGHT, library_line_weights, prominence, relevance, select};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{BTreeMap, BTreeSet, FailureRecord, Nanos};
@@ -117,7 +117,7 @@ impl Drawing {
             while picture.messages.get(copies.end).is_some_and(|message| message.sent as usize == number) {
                 copies.end += 1;
             }
-            let row = match record.code.as_str() {
+            let row = match record.code {
                 "client-close" | "set-timer" | "end-of-burst" => continue,
                 _ if picture.messages[copies.clone()].iter().any(ShownMessage::is_link_control) => continue,
                 _ if !copies.is_empty() => self.message_row(copies.clone()),
@@ -146,7 +146,7 @@ impl Drawing {
                 // The world executes a wipe as a power loss.
                 "down" | "image" | "vanished" if wiped.contains(&lane) => continue,
                 "submit" | "vanished" | "completed" => {
-                    let weight = match (record.code.as_str(), record.detail) {
+                    let weight = match (record.code, record.detail) {
                         ("submit", _) => 0.7,
                         ("vanished", _) => 1.5,
                         (_, Some(RecordDetail::Data)) => continue,

@@ -5,7 +5,7 @@ use super::messages::Class;
 use super::picture::{Picture, RunResults};
 use super::record::WORLD;
 use super::{columns, draw};
-use crate::run::events::Descriptions;
+use crate::model::Descriptions;
 use crate::run::execute;
 use seedfast_sim::trace::{Actor, Event, EventKind, Memory, NoTrace, TraceReader, TurnCause};
 use seedfast_sim::{Cut, Fault, Loss, Plan, RunRequest, Scenario, Target, Timed, World};

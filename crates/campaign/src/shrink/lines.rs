@@ -2,9 +2,11 @@
 //! that of a calm run.
 
 use super::case::{CALM_NETWORK, Trial, calm_disk, time};
-use crate::explain::faults::{self, FaultCourse, FaultWording, InjectedFault};
+use crate::explain::faults;
+use crate::model::faults::{FaultCourse, FaultWording, InjectedFault, RunPeriods, sentences};
+use crate::model::{self, RunFact, TurnInput};
 use seedfast_boundary::Media;
-use seedfast_sim::trace::{Actor, Event, EventKind, ImageWrite, TurnCause};
+use seedfast_sim::trace::{Actor, ImageWrite};
 use seedfast_sim::{
     Clock, Cut, Disk, Fault, Nanos, Network, PlanKey, PlanNumbers, Scenario, Schedule, Timed,
 };
@@ -14,7 +16,7 @@ use std::collections::BTreeMap;
 pub(crate) fn faults(scenario: &dyn Scenario, case: &Trial, trace: &[u8]) -> Vec<String> {
     let schedule = &case.plan.schedule;
     let wording = FaultWording::new(scenario, schedule);
-    let injected = faults::injected(schedule, trace, &wording);
+    let injected = RunPeriods::of(schedule, trace, &wording).faults;
     // Turns and devices mean nothing to the author of a program.
     let details =
         if scenario.executor().is_none() { crash_details(&injected, trace) } else { BTreeMap::new() };
@@ -49,8 +51,8 @@ struct NodeProgress<'a> {
 fn crash_details(injected: &[InjectedFault], trace: &[u8]) -> BTreeMap<usize, Vec<String>> {
     let mut found = BTreeMap::<_, Vec<_>>::new();
     let mut nodes = BTreeMap::<u8, NodeProgress<'_>>::new();
-    for event in crate::run::events::read(trace) {
-        if let EventKind::Fault { target: Some(node), .. } = event.what
+    for event in model::read(trace) {
+        if let RunFact::Fault { target: Some(node) } = event.fact
             && let Some(fault) = injected.iter().find(|fault| fault.event == event.index)
             && fault.course == FaultCourse::Crash
         {
@@ -58,8 +60,8 @@ fn crash_details(injected: &[InjectedFault], trace: &[u8]) -> BTreeMap<usize, Ve
         }
         let Actor::Node(number) = event.who else { continue };
         let node = nodes.entry(number).or_default();
-        if let Some((detail, crash)) = follow(&event, node).zip(node.crash)
-            && crash.at == event.at.as_nanos()
+        if let Some((detail, crash)) = follow(&event.fact, node).zip(node.crash)
+            && crash.at == event.at
         {
             found.entry(crash.index).or_default().push(detail);
         }
@@ -68,31 +70,25 @@ fn crash_details(injected: &[InjectedFault], trace: &[u8]) -> BTreeMap<usize, Ve
 }
 
 /// Counts an event of a node, and returns what it shows of a crash.
-fn follow(event: &Event<'_>, node: &mut NodeProgress<'_>) -> Option<String> {
-    match &event.what {
-        EventKind::Turn { reason, .. } => {
+fn follow(fact: &RunFact<'_>, node: &mut NodeProgress<'_>) -> Option<String> {
+    match fact {
+        RunFact::Turn { input, .. } => {
             node.turns += 1;
             node.effects = 0;
-            if let TurnCause::Start { devices, .. } = reason {
+            if let TurnInput::Start(devices) = input {
                 node.turns = 1;
                 node.media = devices.iter().map(|device| device.media).collect();
             }
         }
-        EventKind::Send { .. }
-        | EventKind::SetTimer { .. }
-        | EventKind::Submit { .. }
-        | EventKind::Read { .. }
-        | EventKind::Respond { .. }
-        | EventKind::Remote { .. }
-        | EventKind::Peer { .. }
-        | EventKind::Halt { .. } => node.effects += 1,
-        EventKind::Down { .. } => {
+        RunFact::Observe { .. } => {}
+        _ if fact.is_output() => node.effects += 1,
+        RunFact::Stop { .. } => {
             let is_between_turns =
                 matches!(node.crash?.what, Fault::Crash { cut: Cut::Now, .. } | Fault::LoseDevices { .. });
             return (!is_between_turns)
                 .then(|| format!("down after output {} of turn {}", node.effects, node.turns));
         }
-        EventKind::Image { device, writes } => {
+        RunFact::Image { device, writes, .. } => {
             let is_nvm = node.media.get(usize::from(*device)) == Some(&Media::Nvm);
             return kept(writes, if is_nvm { "words" } else { "sectors" });
         }
@@ -188,7 +184,7 @@ fn range(name: &str, (least, most): (u64, u64), calm: u64) -> Option<String> {
 
 fn of_network(network: &Network) -> Vec<String> {
     let latency = range("latency", (network.latency_min, network.latency_max), CALM_NETWORK.latency_min);
-    latency.into_iter().chain(faults::of_network(network, Nanos::MAX)).collect()
+    latency.into_iter().chain(sentences::of_network(network, Nanos::MAX)).collect()
 }
 
 fn of_disk(disk: &Disk) -> Vec<String> {
@@ -196,7 +192,7 @@ fn of_disk(disk: &Disk) -> Vec<String> {
     let mut lines = Vec::new();
     lines.extend(range("write", (d.write_min, d.write_max), calm.write_min));
     lines.extend(range("sync", (d.sync_min, d.sync_max), calm.sync_min));
-    lines.extend(faults::of_disk(disk, Nanos::MAX));
+    lines.extend(sentences::of_disk(disk, Nanos::MAX));
     if d.caches != calm.caches {
         lines.push(format!("caches {:?}", d.caches));
     }

@@ -5,7 +5,8 @@
 //! except that each is equal by chance with a probability of 1 in 65,536. The size is bounded: at most [`HEAD`] bytes
 //! of compressed events and [`MARKS`] marks, about 110 KB of text, whatever the run.
 
-use crate::run::events::{self, Descriptions, LocatedEvent};
+use crate::model::Descriptions;
+use crate::run::events::{self, LocatedEvent};
 use crate::run::rerun::{self, Difference};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use miniz_oxide::deflate::compress_to_vec;

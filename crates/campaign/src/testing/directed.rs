@@ -5,9 +5,9 @@ use crate::base::text::{Paint, shell_path};
 use crate::base::user_error::UserError;
 use crate::base::{files, parameters};
 use crate::commands::replay;
+use crate::model::{Descriptions, records};
 use crate::options::{ReplayArgs, Show};
 use crate::report;
-use crate::run::events::Descriptions;
 use crate::run::replayed::{self, ReplayExports};
 use crate::run::rerun::difference_at;
 use crate::show;
@@ -79,7 +79,7 @@ impl super::Check {
 /// Returns a report unless the replay begins with the events that the test has seen.
 fn mismatch(case: &ReplayTarget, live: &[u8], replayed: &[u8]) -> Option<String> {
     // The headers differ, because the test could not state its end in advance.
-    let first = crate::run::events::read(live).next()?.offset as usize;
+    let first = records(live).next()?.offset as usize;
     let offset = (first..live.len()).find(|offset| live.get(*offset) != replayed.get(*offset))?;
     let words = Descriptions::of(case.scenario, case.seed, &case.plan);
     let difference = difference_at(offset as u64, live, replayed, &words);

@@ -2,7 +2,7 @@
 
 use super::curve::FailureCurve;
 use crate::run::trial::Trial;
-use crate::run::{events, variation};
+use crate::run::variation;
 use seedfast_boundary::{Input, Now, Outbox, Process};
 use seedfast_harness::process_cluster::ProcessCluster;
 use seedfast_scenarios::toy::TOY_DOUBLE_VOTE;
@@ -22,7 +22,9 @@ fn a_branch_has_the_same_events_until_its_time_and_others_after_it() {
             &mut *scene,
             &mut trace,
         );
-        events::read(&trace.0).map(|event| (event.at.as_nanos(), format!("{event:?}"))).collect::<Vec<_>>()
+        crate::model::records(&trace.0)
+            .map(|event| (event.at.as_nanos(), format!("{event:?}")))
+            .collect::<Vec<_>>()
     };
     let case = Trial { seed: 26, plan: TOY_DOUBLE_VOTE.plan(26) };
     let original = events((case.clone(), None));

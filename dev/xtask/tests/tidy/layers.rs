@@ -52,7 +52,7 @@ fn each_layer_of_linux_uses_only_those_below_it() {
 
 #[test]
 fn each_room_of_campaign_uses_only_those_before_it() {
-    let rooms = "base jepsen otlp run store options explore engine explain shrink show why play investigation report commands testing cli";
+    let rooms = "base jepsen model otlp run store options explore engine explain shrink show why play investigation report commands testing cli";
     let found = lines(rust(), |name, code| {
         let Some(file) = name.strip_prefix("crates/campaign/src/") else { return false };
         if !rooms.split(' ').any(|room| words(file).next() == Some(room)) {
@@ -61,6 +61,24 @@ fn each_room_of_campaign_uses_only_those_before_it() {
         !file.ends_with("tests.rs") && points_upwards(rooms, file, code)
     });
     none(found, "write `crate::ROOM::..` with an earlier room, or move the code");
+}
+
+#[test]
+fn the_views_of_a_run_read_only_its_model() {
+    // Beside the model, these print, compare or cut the records of a trace as such.
+    let readers =
+        ["model/", "run/events.rs", "run/triggers.rs", "explain/inputs.rs", "commands/replay/mod.rs"];
+    let mut sources = rust();
+    for (_, text) in &mut sources {
+        text.truncate(text.find("#[cfg(test)]\nmod tests {").unwrap_or(text.len()));
+    }
+    let found = lines(sources, |name, code| {
+        let Some(file) = name.strip_prefix("crates/campaign/src/") else { return false };
+        !file.ends_with("tests.rs")
+            && !readers.iter().any(|reader| file.starts_with(reader))
+            && words(code).any(|word| word == "EventKind" || word == "TurnCause")
+    });
+    none(found, "match on `model::RunFact`, and add to the model what it lacks");
 }
 
 #[test]

@@ -13,10 +13,11 @@ use crate::base::watchdog::{attended, guarded, stretched};
 use crate::explain::{self, debugger};
 use crate::investigation::account::{RunAccount, room_beside};
 use crate::jepsen::json_lines_to_edn;
+use crate::model::{Descriptions, records};
 use crate::options::{ReplayArgs, Until};
 use crate::report;
 use crate::report::{evidence, failure};
-use crate::run::events::{self, Descriptions, Filter, LEGEND, Lane};
+use crate::run::events::{self, Filter, LEGEND, Lane};
 use crate::run::executor;
 use crate::run::known;
 use crate::run::replayed::{ReplayExports, Replayed, run};
@@ -170,7 +171,7 @@ fn run_and_report(
         if let Some((Ok(mut partial), _)) = ran.filter(|_| options.verbose) {
             // The verdict on an interrupted run means nothing.
             let verdict =
-                events::read(&partial.trace).find(|event| matches!(event.what, EventKind::Verdict { .. }));
+                records(&partial.trace).find(|event| matches!(event.what, EventKind::Verdict { .. }));
             if let Some(offset) = interrupt::received().and(verdict).map(|event| event.offset) {
                 partial.trace.truncate(offset as usize);
             }
@@ -314,7 +315,7 @@ fn print_events(
         .unwrap_or_default();
     // Seeds differ in their nodes, so this is no error.
     for Lane(who) in &options.node {
-        if !events::read(trace).any(|event| event.who == *who) {
+        if !records(trace).any(|event| event.who == *who) {
             console
                 .note(&format!("note: this replay has no events of {who}; without --node, it prints all\n"));
         }

@@ -1,8 +1,8 @@
 //! What still acts when a run ends.
 
-use super::sentences::NOTICEABLE;
-use super::{FaultCourse, FaultWording, InjectedFault};
 use crate::base::duration::approximate;
+use crate::model::faults::sentences::NOTICEABLE;
+use crate::model::faults::{FaultCourse, FaultWording, InjectedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Fault, Nanos, Schedule};
 use std::cmp::Reverse;

@@ -1,6 +1,6 @@
 //! Selects the faults that most likely matter, where there is no room for all. Only shrinking can prove that they do.
 
-use super::{FaultCourse, InjectedFault};
+use crate::model::faults::{FaultCourse, InjectedFault};
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::{Fault, Nanos};
 use std::mem::discriminant;

@@ -3,9 +3,10 @@
 use super::text;
 use crate::base::duration::approximate;
 use crate::base::text::{clipped, grouped};
-use crate::explain::faults::{FailureClue, FaultCourse, InjectedFault, most_relevant};
+use crate::explain::faults::{FailureClue, most_relevant};
 use crate::explain::operations::{PlottedOperation, PlottedResult};
 use crate::explain::seconds;
+use crate::model::faults::{FaultCourse, InjectedFault};
 use crate::show::Drawing;
 use seedfast_sim::{BTreeSet, Nanos};
 use std::fmt::Write as _;

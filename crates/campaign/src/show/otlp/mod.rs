@@ -1,34 +1,28 @@
 //! `show --otlp`: the requests of a seed or a bundle as traces of OpenTelemetry.
 //!
-//! [`spool`] keeps the run on disk. [`simulated`] passes its events to the exporter of `crate::otlp`, with the help
-//! of [`messages`], and of [`streams`] in the full stack. [`file`](mod@file) and [`masking`] also serve recordings.
+//! The run is kept on disk, and its events are passed to the exporter of `crate::otlp`. [`file`](mod@file) and [`masking`]
+//! also serve recordings.
 
 pub(crate) mod file;
 pub(crate) mod masking;
-mod messages;
 mod rejected;
-mod simulated;
-mod spool;
-mod streams;
 
 use crate::base::text::{Console, violation_text};
 use crate::base::user_error::UserError;
 use crate::base::{secrets, watchdog};
-use crate::explain::faults::{FaultCourse, FaultTracker, FaultWording, InjectedFault};
+use crate::model::Descriptions;
+use crate::model::faults::{FaultCourse, FaultWording, InjectedFault};
+use crate::model::spool::TraceSpool;
 use crate::options::Show;
 use crate::otlp::{ExportedRun, LabelPolicy, TraceExporter};
-use crate::run::events::Descriptions;
 use crate::run::{execute, known};
 use crate::store::bundle;
 use crate::store::target::{self, ReplayTarget};
 use file::{export_error, print_summary, write_traces};
 use masking::mask_value;
-use messages::LateArrivals;
 use rejected::RejectedOperations;
 use seedfast_boundary::checksum::xxh3_64_with_seed;
-use seedfast_sim::{FiredStrikes, Outcome, RunRequest, WALL_EPOCH, World};
-use simulated::SimulatedExport;
-use spool::TraceSpool;
+use seedfast_sim::{Outcome, RunRequest, WALL_EPOCH, World};
 use std::path::Path;
 use std::time::Duration;
 
@@ -57,17 +51,21 @@ pub(super) fn export(
         )));
     }
     let (outcome, mut spool) = run(case, options.watchdog)?;
-    let (faults, arrivals) = look_ahead(case, &mut spool)?;
+    let faults = spool.periods(&plan.schedule, &FaultWording::new(scenario, &plan.schedule))?.faults;
     let start = options.traces.start.unwrap_or(WALL_EPOCH.cast_unsigned());
     let words = Descriptions::of(scenario, seed, plan);
     let decoder = execute::scene(scenario, seed, plan)?.report().and_then(|report| report.export_decoder());
-    let rejected = RejectedOperations::of(&outcome, plan.schedule.nodes);
+    let mut rejected = RejectedOperations::of(&outcome, plan.schedule.nodes);
     let description = describe_run(case, &outcome, &faults, start);
     let summary = write_traces(path, false, |file| {
-        let exporter = TraceExporter::new(description, Box::new(file));
-        let mut export = SimulatedExport::new(exporter, words, decoder, rejected, arrivals, start);
-        spool.read_pieces(|piece| export.add_piece(piece).map_err(|error| export_error(error, path)))?;
-        export.finish().map_err(|error| export_error(error, path))
+        let mut exporter = TraceExporter::new(description, decoder, Box::new(file));
+        exporter.requests.start = start;
+        exporter.requests.rejection =
+            Box::new(move |client, key, at, text| rejected.reason(client, key, at, text));
+        spool.read(words, |event, words| {
+            exporter.add(event, words).map_err(|error| export_error(error, path))
+        })?;
+        exporter.finish().map_err(|error| export_error(error, path))
     })?;
     let paint = console.paint();
     let verdict = if outcome.broken.is_some() { paint.bad("BROKEN") } else { paint.good("HELD") };
@@ -101,24 +99,6 @@ fn run(case: &ReplayTarget, patience: Duration) -> Result<(Outcome, TraceSpool),
             scenario.name(),
         ))
     })?
-}
-
-/// Returns what the export has to know before it reaches the events that show it.
-fn look_ahead(
-    case: &ReplayTarget,
-    spool: &mut TraceSpool,
-) -> Result<(Vec<InjectedFault>, LateArrivals), UserError> {
-    let mut fired = FiredStrikes::default();
-    let mut arrivals = LateArrivals::default();
-    spool.read_events(|event| {
-        fired.add_event(event);
-        arrivals.add_event(event);
-    })?;
-    let schedule = &case.plan.schedule;
-    let wording = FaultWording::new(case.scenario, schedule);
-    let mut tracker = FaultTracker::new(schedule, fired.into_faults(), &wording);
-    spool.read_events(|event| tracker.add_event(event))?;
-    Ok((tracker.finish().0, arrivals))
 }
 
 fn describe_run(

@@ -2,7 +2,7 @@
 
 use super::masking::mask_value;
 use crate::base::text::clipped;
-use crate::otlp::RequestKey;
+use seedfast_sim::otlp::RequestKey;
 use seedfast_sim::{NamedOperation, Nanos, Outcome, RejectedRequest, Violation};
 
 /// Maximum number of characters of a reason.

@@ -2,7 +2,10 @@
 
 use super::delivery::FaultDelivery;
 use super::stops::StopCauses;
-use super::{FaultCourse, FaultWording, InjectedFault, StopCause, at_request, begun, is_directed_cut};
+use super::{
+    FaultCourse, FaultWording, InjectedFault, NodeStop, RunPeriods, StopCause, at_request, begun,
+    is_directed_cut,
+};
 use crate::base::duration::approximate;
 use seedfast_sim::sorting::SharedSort;
 use seedfast_sim::strike::StrikeEffect;
@@ -17,9 +20,8 @@ pub(crate) struct FaultTracker<'a> {
     wording: &'a FaultWording<'a>,
     planned: BTreeMap<u32, (usize, Fault)>,
     causes: StopCauses,
-    stops: Vec<(u64, StopCause)>,
-    all: Vec<InjectedFault>,
-    /// The faults that wait for an event of a node, by their indices in `all`.
+    periods: RunPeriods,
+    /// The faults that wait for an event of a node, by their indices among all faults.
     armed: BTreeMap<(u8, AwaitedEvent), usize>,
     /// The nodes that have not restarted yet, each with the index of its crash.
     down: Vec<(u8, usize)>,
@@ -40,8 +42,7 @@ impl<'a> FaultTracker<'a> {
             wording,
             planned: by_number(schedule, fired),
             causes: StopCauses::default(),
-            stops: Vec::new(),
-            all: Vec::new(),
+            periods: RunPeriods::default(),
             armed: BTreeMap::new(),
             down: Vec::new(),
             deliveries: BTreeMap::new(),
@@ -50,8 +51,9 @@ impl<'a> FaultTracker<'a> {
     }
 
     pub(crate) fn add_event(&mut self, event: &Event<'_>) {
-        let FaultTracker { schedule, wording, planned, causes, stops, all, armed, down, deliveries, turn } =
+        let FaultTracker { schedule, wording, planned, causes, periods, armed, down, deliveries, turn } =
             self;
+        let RunPeriods { faults: all, stops, kills } = periods;
         let at = event.at.as_nanos();
         if let Some(mut next) = begun(event, planned, wording) {
             supersede(all, &next);
@@ -76,7 +78,7 @@ impl<'a> FaultTracker<'a> {
         let Actor::Node(node) = event.who else { return };
         deliveries.entry(node).or_default().follow(node, &event.what, at, all);
         if let Some(cause) = causes.follow(node, &event.what) {
-            stops.push((event.index, cause));
+            stops.push(NodeStop { node, cause, event: event.index, at, until: None });
             // A crash that still waits for its turn ends with the process, and has not caused this stop.
             let is_other = |index: &usize| match cause {
                 StopCause::Kill | StopCause::PowerLoss => all[*index].is_wipe(),
@@ -95,7 +97,11 @@ impl<'a> FaultTracker<'a> {
         if let Some(KernelNotice::RequestFault(ordinal)) = notice {
             all.extend(at_request(ordinal, event, *turn, schedule, wording));
         }
-        if let Some(awaited) = as_awaited(event)
+        let awaited = as_awaited(event);
+        if let Some(AwaitedEvent::Kill | AwaitedEvent::PowerLossInCall) = awaited {
+            kills.push((node, at));
+        }
+        if let Some(awaited) = awaited
             && let Some(index) = armed.remove(&(node, awaited))
         {
             let fault = &mut all[index];
@@ -121,6 +127,8 @@ impl<'a> FaultTracker<'a> {
             }
         }
         if let EventKind::Turn { reason: TurnCause::Start { .. }, .. } = event.what {
+            let own = stops.iter_mut().rev().filter(|stop| stop.node == node);
+            own.take_while(|stop| stop.until.is_none()).for_each(|stop| stop.until = Some(at));
             for (_, index) in down.extract_if(.., |(crashed, _)| *crashed == node) {
                 let fault = &mut all[index];
                 fault.end = at;
@@ -134,10 +142,9 @@ impl<'a> FaultTracker<'a> {
         }
     }
 
-    /// Returns the faults in the order in which they took effect, and the cause of each stop after the index of its event.
-    pub(crate) fn finish(mut self) -> (Vec<InjectedFault>, Vec<(u64, StopCause)>) {
-        self.all.shared_sort_by_key(|fault| (fault.at, fault.event));
-        (self.all, self.stops)
+    pub(crate) fn finish(mut self) -> RunPeriods {
+        self.periods.faults.shared_sort_by_key(|fault| (fault.at, fault.event));
+        self.periods
     }
 }
 

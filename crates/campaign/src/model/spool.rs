@@ -2,17 +2,20 @@
 //!
 //! The first trace of an export already needs the run's hash, faults and verdict, so the run has to end before it.
 
+use super::faults::{FaultTracker, FaultWording, RunPeriods};
+use super::reader::LateReferences;
+use super::{Descriptions, ModelEvent, RunReader};
 use crate::base::user_error::UserError;
 use seedfast_boundary::codec::{Malformed, Reader, Write as _};
 use seedfast_boundary::{Incarnation, OperationId};
-use seedfast_sim::DescribedWrite;
 use seedfast_sim::trace::{Event, TraceReader, TraceSink};
+use seedfast_sim::{DescribedWrite, FiredStrikes, Schedule};
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::ops::ControlFlow;
 
 /// The file has two blocks for each piece of the trace: its writes and its records.
-pub(super) struct TraceSpool {
+pub(crate) struct TraceSpool {
     file: File,
     /// The encoded writes of the next piece.
     writes: Vec<u8>,
@@ -21,7 +24,7 @@ pub(super) struct TraceSpool {
 }
 
 /// Some consecutive events of a trace.
-pub(super) struct TracePiece<'a> {
+struct TracePiece<'a> {
     reader: TraceReader<'a>,
     writes: &'a [u8],
 }
@@ -46,13 +49,43 @@ fn read_block(file: &mut File, block: &mut Vec<u8>) -> io::Result<()> {
 }
 
 impl TraceSpool {
-    pub(super) fn new() -> Result<Self, UserError> {
+    pub(crate) fn new() -> Result<Self, UserError> {
         let file = tempfile::tempfile().map_err(spool_error)?;
         Ok(TraceSpool { file, writes: Vec::new(), pieces: 0, error: None })
     }
 
+    /// Returns the faults and the stops of the run.
+    pub(crate) fn periods(
+        &mut self,
+        schedule: &Schedule,
+        wording: &FaultWording<'_>,
+    ) -> Result<RunPeriods, UserError> {
+        let mut fired = FiredStrikes::default();
+        self.read_records(|record| fired.add_event(record))?;
+        let mut tracker = FaultTracker::new(schedule, fired.into_faults(), wording);
+        self.read_records(|record| tracker.add_event(record))?;
+        Ok(tracker.finish())
+    }
+
+    /// Calls `visit` with every event, and with `words` and what the latest turns have described.
+    pub(crate) fn read(
+        &mut self,
+        mut words: Descriptions,
+        mut visit: impl FnMut(&ModelEvent<'_>, &Descriptions) -> Result<(), UserError>,
+    ) -> Result<(), UserError> {
+        let mut late = LateReferences::default();
+        self.read_records(|record| late.add(record))?;
+        let mut reader = RunReader::new(late);
+        self.read_pieces(|piece| {
+            // The outputs of a slow turn may come in a later piece.
+            words.retain_turns(&reader.turns);
+            words.add_writes(piece.writes());
+            piece.events().try_for_each(|record| visit(&reader.read(record, None), &words))
+        })
+    }
+
     /// Calls `visit` with every piece.
-    pub(super) fn read_pieces(
+    fn read_pieces(
         &mut self,
         mut visit: impl FnMut(&mut TracePiece<'_>) -> Result<(), UserError>,
     ) -> Result<(), UserError> {
@@ -74,8 +107,8 @@ impl TraceSpool {
         Ok(())
     }
 
-    /// Calls `visit` with every event.
-    pub(super) fn read_events(&mut self, mut visit: impl FnMut(&Event<'_>)) -> Result<(), UserError> {
+    /// Calls `visit` with every record.
+    fn read_records(&mut self, mut visit: impl FnMut(&Event<'_>)) -> Result<(), UserError> {
         self.read_pieces(|piece| {
             piece.events().for_each(|event| visit(&event));
             Ok(())
@@ -108,12 +141,12 @@ impl TraceSink for TraceSpool {
 
 impl<'a> TracePiece<'a> {
     /// Returns the events. The next piece continues after the last one that was taken.
-    pub(super) fn events(&mut self) -> impl Iterator<Item = Event<'a>> {
+    fn events(&mut self) -> impl Iterator<Item = Event<'a>> {
         self.reader.by_ref().map_while(Result::ok)
     }
 
     /// Returns what the turns of this piece have described.
-    pub(super) fn writes(&self) -> Vec<DescribedWrite> {
+    fn writes(&self) -> Vec<DescribedWrite> {
         let mut fields = Reader::new(self.writes);
         let mut next = || -> Result<DescribedWrite, Malformed> {
             let turn = fields.u64()?;

@@ -1,6 +1,6 @@
 //! The attempts that have not ended, and the pairing of each response with its request.
 
-use super::ExportError;
+use super::AmbiguousResponse;
 use super::label::SpanLabel;
 use super::turns::{CriticalPath, TracedTurn, TurnLog};
 use seedfast_sim::otlp::RequestKey;
@@ -10,53 +10,53 @@ use std::rc::Rc;
 
 /// What carries requests to a node, and their responses back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RequestChannel {
+pub(crate) struct RequestChannel {
     /// The node.
-    pub node: u8,
+    pub(crate) node: u8,
     /// The connection, as the world or the node's runtime numbers it.
-    pub connection: u64,
+    pub(crate) connection: u64,
     /// In the full stack, the stream on that connection; otherwise 0.
-    pub stream: u64,
+    pub(crate) stream: u64,
 }
 
 /// Identifies an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct AttemptHandle {
-    pub(super) channel: RequestChannel,
-    pub(super) sequence: u64,
+pub(crate) struct AttemptHandle {
+    pub(crate) channel: RequestChannel,
+    pub(crate) sequence: u64,
     /// It counts the attempts of the run.
-    pub(super) number: u64,
+    pub(crate) number: u64,
 }
 
 /// The client's side of an attempt.
-pub struct AttemptSender {
+pub(crate) struct AttemptSender {
     /// The number of the client.
-    pub client: u8,
+    pub(crate) client: u8,
     /// When it sent the request.
-    pub at: u64,
+    pub(crate) at: u64,
     /// Why a judge has rejected the operation, if one has.
-    pub rejection: Option<String>,
+    pub(crate) rejection: Option<String>,
 }
 
-pub(super) struct TracedResponse {
-    pub(super) at: u64,
-    pub(super) label: SpanLabel,
-    pub(super) path: CriticalPath,
+pub(crate) struct TracedResponse {
+    pub(crate) at: u64,
+    pub(crate) label: SpanLabel,
+    pub(crate) path: CriticalPath,
 }
 
-pub(super) struct TracedAttempt {
-    pub(super) handle: AttemptHandle,
+pub(crate) struct TracedAttempt {
+    pub(crate) handle: AttemptHandle,
     session: u64,
-    pub(super) request: SpanLabel,
-    pub(super) sender: Option<AttemptSender>,
-    pub(super) arrival: Option<Rc<TracedTurn>>,
-    pub(super) response: Option<TracedResponse>,
+    pub(crate) request: SpanLabel,
+    pub(crate) sender: Option<AttemptSender>,
+    pub(crate) arrival: Option<Rc<TracedTurn>>,
+    pub(crate) response: Option<TracedResponse>,
     /// When the response reached the client.
-    pub(super) delivered: Option<u64>,
+    pub(crate) delivered: Option<u64>,
     /// When the client closed the connection, or sent the request on it again.
-    pub(super) given_up: Option<u64>,
+    pub(crate) given_up: Option<u64>,
     /// When the node lost the request, with its connection or in a crash.
-    pub(super) abandoned: Option<u64>,
+    pub(crate) abandoned: Option<u64>,
 }
 
 impl TracedAttempt {
@@ -141,7 +141,7 @@ impl OpenAttempts {
         channel: RequestChannel,
         key: Option<RequestKey>,
         turns: &TurnLog,
-    ) -> Result<Option<AttemptHandle>, ExportError> {
+    ) -> Result<Option<AttemptHandle>, AmbiguousResponse> {
         let candidates = self.open.range(channel.handles(key.map(|key| key.sequence)));
         let mut waiting = candidates.map(|(_, attempt)| attempt).filter(|one| one.waiting_turn().is_some());
         let present = turns.latest(channel.node).map(|turn| turn.number);
@@ -151,7 +151,7 @@ impl OpenAttempts {
         });
         let oldest = waiting.next();
         if certain.is_none() && key.is_none() && waiting.next().is_some() {
-            return Err(ExportError::AmbiguousResponse(channel.node));
+            return Err(AmbiguousResponse(channel.node));
         }
         Ok(certain.or(oldest).map(|attempt| attempt.handle))
     }
@@ -163,7 +163,7 @@ impl OpenAttempts {
         at: u64,
         label: SpanLabel,
         turns: &TurnLog,
-    ) -> Result<Option<AttemptHandle>, ExportError> {
+    ) -> Result<Option<AttemptHandle>, AmbiguousResponse> {
         let Some(handle) = self.find(channel, key, turns)? else { return Ok(None) };
         let attempt = self.open.get_mut(&handle).expect("it was just found");
         let request = attempt.waiting_turn().expect("only such attempts are found");
@@ -200,11 +200,11 @@ impl OpenAttempts {
         }
     }
 
-    pub(super) fn take_ended(&mut self) -> impl Iterator<Item = Box<TracedAttempt>> {
-        self.ended.drain(..).filter_map(|handle| self.open.remove(&handle))
+    pub(super) fn take_ended(&mut self) -> impl Iterator<Item = TracedAttempt> {
+        self.ended.drain(..).filter_map(|handle| Some(*self.open.remove(&handle)?))
     }
 
-    pub(super) fn into_remaining(self) -> impl Iterator<Item = Box<TracedAttempt>> {
-        self.open.into_values()
+    pub(super) fn into_remaining(self) -> impl Iterator<Item = TracedAttempt> {
+        self.open.into_values().map(|attempt| *attempt)
     }
 }

@@ -10,14 +10,14 @@ use seedfast_sim::{
 };
 
 /// Latencies and errors of clocks below this are not worth a mention.
-pub(super) const NOTICEABLE: Nanos = 5_000_000;
+pub(crate) const NOTICEABLE: Nanos = 5_000_000;
 
 /// Describes the faults of one run with the names of its hosts.
 pub struct FaultWording<'a> {
     /// The names of the nodes, and then those of the clients.
     names: Vec<String>,
     /// What runs the programs; `None` for a protocol.
-    pub(super) executor: Option<&'a dyn PlanExecutor>,
+    pub(crate) executor: Option<&'a dyn PlanExecutor>,
     /// The protocol's names for its kinds of messages, as far as a run has shown them.
     pub(crate) message_names: Vec<(u8, String)>,
 }

@@ -4,6 +4,7 @@
 //! as far as causality demands: a message arrives after it was sent, and an incarnation follows the previous one.
 
 use super::SurveyedRecording;
+use super::links::LinkMessage;
 use seedfast_boundary::checksum::xxh3_64_with_seed;
 use seedfast_boundary::{Input, NodeId, Output};
 use seedfast_runtime::recording::ReplayedTurn;
@@ -13,21 +14,20 @@ use std::collections::BTreeMap;
 /// Maximum number of distinct messages in a sample.
 const MAX_MESSAGES: usize = 100_000;
 
-/// Identifies a message by its link and its bytes. Recordings have no ids of messages.
-fn fingerprint(from: NodeId, to: NodeId, frame: &[u8]) -> u64 {
-    xxh3_64_with_seed(frame, u16::from_le_bytes([from.0, to.0]).into())
+fn identify(from: NodeId, to: NodeId, frame: &[u8]) -> LinkMessage {
+    LinkMessage { fingerprint: xxh3_64_with_seed(frame, u16::from_le_bytes([from.0, to.0]).into()), from, to }
 }
 
-/// Returns the fingerprint of the message that `node` receives in a turn.
-pub(super) fn received(node: NodeId, turn: &ReplayedTurn) -> Option<u64> {
+/// Returns the message that `node` receives in a turn.
+pub(super) fn received(node: NodeId, turn: &ReplayedTurn) -> Option<LinkMessage> {
     let Input::Receive { from, frame, .. } = &turn.input else { return None };
-    Some(fingerprint(*from, node, frame))
+    Some(identify(*from, node, frame))
 }
 
-/// Returns the fingerprints of the messages that `node` sends in a turn, one for each receiver.
-pub(super) fn sent(node: NodeId, turn: &ReplayedTurn) -> impl Iterator<Item = u64> {
+/// Returns the messages that `node` sends in a turn, one for each receiver.
+pub(super) fn sent(node: NodeId, turn: &ReplayedTurn) -> impl Iterator<Item = LinkMessage> {
     let sends = turn.outputs.iter().filter_map(move |output| match output {
-        Output::Send { to, frame, .. } => Some(to.iter().map(move |to| fingerprint(node, to, frame))),
+        Output::Send { to, frame, .. } => Some(to.iter().map(move |to| identify(node, to, frame))),
         _ => None,
     });
     sends.flatten()
@@ -49,9 +49,9 @@ pub(super) struct MessageSample(BTreeMap<u64, [MessageOccurrences; 2]>);
 impl MessageSample {
     /// Adds the messages of a turn. `place` is its recording and the time since the start of that.
     pub(super) fn add(&mut self, node: NodeId, place: (usize, i128), turn: &ReplayedTurn) {
-        let sends = sent(node, turn).map(|fingerprint| (fingerprint, 0));
-        for (fingerprint, side) in sends.chain(received(node, turn).map(|fingerprint| (fingerprint, 1))) {
-            let occurrences = &mut self.0.entry(fingerprint).or_default()[side];
+        let sends = sent(node, turn).map(|message| (message, 0));
+        for (message, side) in sends.chain(received(node, turn).map(|message| (message, 1))) {
+            let occurrences = &mut self.0.entry(message.fingerprint).or_default()[side];
             occurrences.count += 1;
             occurrences.first.get_or_insert(place);
             if self.0.len() > MAX_MESSAGES {
@@ -77,7 +77,8 @@ impl MessageSample {
         links.into_iter().map(|(link, delays)| (link, first_decile(delays))).collect_map()
     }
 
-    /// Moves the starts of the recordings to an axis that begins with the earliest of them.
+    /// Moves the starts of the recordings to an axis that begins with the earliest of them. They are sorted by node and
+    /// incarnation.
     pub(super) fn align(&self, recordings: &mut [SurveyedRecording]) {
         let delays = self.delays(recordings);
         // Each constraint says by how much the lag of the second recording must exceed that of the first.
@@ -89,14 +90,9 @@ impl MessageSample {
             let least = if delay < 0 { round_trip.max(0) / 4 } else { 0 };
             constraints.push((from, to, least - delay));
         }
-        let mut order: Vec<usize> = (0..recordings.len()).collect();
-        order.shared_sort_by_key(|index| {
-            (recordings[*index].origin.node, recordings[*index].origin.incarnation)
-        });
-        let restarts: Vec<_> = order
-            .windows(2)
-            .filter(|pair| recordings[pair[0]].origin.node == recordings[pair[1]].origin.node)
-            .map(|pair| (pair[0], pair[1], recordings[pair[0]].end() + 1 - recordings[pair[1]].start))
+        let restarts: Vec<_> = (1..recordings.len())
+            .filter(|next| recordings[next - 1].origin.node == recordings[*next].origin.node)
+            .map(|next| (next - 1, next, recordings[next - 1].end() + 1 - recordings[next].start))
             .collect();
         // This is Bellman-Ford. Drift can make the constraints contradict each other, so restarts come last and always hold.
         for _ in 0..recordings.len() {

@@ -1,8 +1,6 @@
 //! The recent turns of all nodes, each with the output that has triggered it, and the critical path among them.
 
 use super::label::SpanLabel;
-use seedfast_boundary::OperationId;
-use seedfast_sim::trace::TurnCause;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -14,15 +12,15 @@ const MAX_PATH: usize = 400;
 
 /// A message, an operation or a timer, as the cause of a later turn.
 #[derive(Clone, Copy, Debug)]
-pub struct TurnOutput {
+pub(crate) struct TurnOutput {
     turn: u64,
     /// The outputs of a slow turn are later than the turn.
-    pub(super) at: u64,
+    pub(crate) at: u64,
     origin: Option<u64>,
 }
 
 /// The input of a turn.
-pub enum TurnTrigger {
+pub(super) enum TurnTrigger {
     /// A message from a node.
     Message {
         /// The sender.
@@ -32,8 +30,8 @@ pub enum TurnTrigger {
         /// The message.
         label: SpanLabel,
     },
-    /// The completion of an operation.
-    Completion(OperationId),
+    /// The completion of an operation, with its submission and its label if they are known.
+    Completion(Option<(TurnOutput, SpanLabel)>),
     /// A timer, with the messages of the node to itself if it delivers those.
     Timer(u16, Option<SpanLabel>),
     /// An input without a cause in the cluster, such as a request, under this name.
@@ -44,65 +42,43 @@ pub enum TurnTrigger {
     EndOfBurst,
 }
 
-impl TurnTrigger {
-    /// Returns the trigger of a turn, without what only its outputs or the sender of its message reveal.
-    pub fn of(cause: &TurnCause<'_>) -> Self {
-        match *cause {
-            TurnCause::Receive { from, .. } => {
-                TurnTrigger::Message { from, sent: None, label: SpanLabel::new("message", None) }
-            }
-            TurnCause::Completed { op, .. } => TurnTrigger::Completion(op),
-            TurnCause::Timer { id } => TurnTrigger::Timer(id, None),
-            TurnCause::EndOfBurst => TurnTrigger::EndOfBurst,
-            TurnCause::Start { .. } => TurnTrigger::External("start"),
-            TurnCause::Request { .. } => TurnTrigger::External("request"),
-            TurnCause::Closed { .. } => TurnTrigger::External("closed connection"),
-            TurnCause::Control { .. } => TurnTrigger::External("command"),
-            TurnCause::Writable { .. } | TurnCause::QueueRelease { .. } => {
-                TurnTrigger::External("send queue")
-            }
-            TurnCause::Landed { .. } => TurnTrigger::External("RDMA"),
-        }
-    }
-}
-
 /// What a turn has waited for.
-pub(super) struct TurnWait {
-    pub(super) label: SpanLabel,
+pub(crate) struct TurnWait {
+    pub(crate) label: SpanLabel,
     /// The sender, if it is a message.
-    pub(super) from: Option<u8>,
+    pub(crate) from: Option<u8>,
 }
 
 /// The steps and the logged lines of a turn.
 #[derive(Default)]
-pub(super) struct TurnEvents {
-    pub(super) kept: Vec<SpanLabel>,
-    pub(super) dropped: u64,
+pub(crate) struct TurnEvents {
+    pub(crate) kept: Vec<SpanLabel>,
+    pub(crate) dropped: u64,
 }
 
-pub(super) struct TracedTurn {
-    pub(super) number: u64,
-    pub(super) node: u8,
-    pub(super) at: u64,
+pub(crate) struct TracedTurn {
+    pub(crate) number: u64,
+    pub(crate) node: u8,
+    pub(crate) at: u64,
     /// The number of the first turn of its burst.
     burst: u64,
-    pub(super) cause: Option<TurnOutput>,
+    pub(crate) cause: Option<TurnOutput>,
     /// It is `None` if the turn continues its burst.
-    pub(super) wait: Option<TurnWait>,
+    pub(crate) wait: Option<TurnWait>,
     /// The attempt whose request began the work of this turn.
-    pub(super) origin: Cell<Option<u64>>,
+    pub(crate) origin: Cell<Option<u64>>,
     /// The number of its requests that wait for a response.
     pub(super) waiting: Cell<u32>,
-    pub(super) events: RefCell<TurnEvents>,
+    pub(crate) events: RefCell<TurnEvents>,
 }
 
 /// The turns from a request to its response, each of which has triggered the next.
 #[derive(Default)]
-pub(super) struct CriticalPath {
+pub(crate) struct CriticalPath {
     /// They begin after the turn of the request.
-    pub(super) turns: Vec<Rc<TracedTurn>>,
+    pub(crate) turns: Vec<Rc<TracedTurn>>,
     /// Whether the first of them follows from the request. Otherwise the request has waited for other work.
-    pub(super) is_complete: bool,
+    pub(crate) is_complete: bool,
 }
 
 struct OpenBurst {
@@ -116,7 +92,6 @@ struct OpenBurst {
 struct NodeTriggers {
     latest: Option<Rc<TracedTurn>>,
     burst: Option<OpenBurst>,
-    operations: BTreeMap<OperationId, (TurnOutput, SpanLabel)>,
     timers: BTreeMap<u16, TurnOutput>,
 }
 
@@ -141,10 +116,8 @@ impl NodeTriggers {
         let local = |label| Some(TurnWait { label, from: None });
         match trigger {
             TurnTrigger::Message { from, sent, label } => (sent, Some(TurnWait { label, from: Some(from) })),
-            TurnTrigger::Completion(op) => match self.operations.remove(&op) {
-                Some((submitted, label)) => (Some(submitted), local(label)),
-                None => (None, local(SpanLabel::new("storage", None))),
-            },
+            TurnTrigger::Completion(Some((submitted, label))) => (Some(submitted), local(label)),
+            TurnTrigger::Completion(None) => (None, local(SpanLabel::new("storage", None))),
             TurnTrigger::Timer(id, Some(label)) => {
                 (self.timers.remove(&id), Some(TurnWait { label, from: Some(node) }))
             }
@@ -216,12 +189,6 @@ impl TurnLog {
 
     pub(super) fn output(&self, node: u8, at: u64) -> Option<TurnOutput> {
         Some(self.latest(node)?.output(at))
-    }
-
-    pub(super) fn submit(&mut self, node: u8, at: u64, op: OperationId, label: SpanLabel) {
-        if let Some(output) = self.output(node, at) {
-            self.nodes[usize::from(node)].operations.insert(op, (output, label));
-        }
     }
 
     pub(super) fn set_timer(&mut self, node: u8, at: u64, id: u16) {

@@ -3,7 +3,18 @@
 use super::InjectedFault;
 use seedfast_sim::strike::StrikeEffect;
 use seedfast_sim::trace::EventKind;
-use seedfast_sim::{BTreeMap, Fault, Impairment, OperatorVerb};
+use seedfast_sim::{BTreeMap, Fault, Impairment, Nanos, OperatorVerb};
+
+/// A period in which a node is down.
+pub(crate) struct NodeStop {
+    pub(crate) node: u8,
+    pub(crate) cause: StopCause,
+    /// The index of the event with which it begins.
+    pub(crate) event: u64,
+    pub(crate) at: Nanos,
+    /// When the node starts again, if it does.
+    pub(crate) until: Option<Nanos>,
+}
 
 /// The reason for which the process of a node has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

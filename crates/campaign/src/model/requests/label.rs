@@ -1,8 +1,7 @@
 //! The name and the text of a span or an event, and which of them may leave the program.
 
-use super::lines::JsonString;
+use crate::base::markup::JsonString;
 use seedfast_sim::otlp::ExportDecoder;
-use seedfast_sim::trace::{EventKind, TracedStep};
 use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -13,9 +12,10 @@ const MAX_NAME: usize = 64;
 const MAX_TEXT: usize = 1000;
 /// Maximum number of bytes of a text before masking. A cut can hide a secret from the mask, so this one lies far
 /// beyond [`MAX_TEXT`], and is exported only if masking removes most of the text.
-const MAX_UNMASKED_TEXT: usize = 8 * MAX_TEXT;
+pub const MAX_UNMASKED_TEXT: usize = 8 * MAX_TEXT;
 
 /// What an export contains of described values.
+#[derive(Clone)]
 pub enum LabelPolicy {
     /// Their texts, after this function has masked the secrets in them.
     Values(fn(&str) -> String),
@@ -24,9 +24,9 @@ pub enum LabelPolicy {
 }
 
 /// A request, a response, a message, an operation, a step or a logged line.
-pub struct SpanLabel {
+pub(crate) struct SpanLabel {
     /// It has no character that JSON escapes.
-    pub(super) name: Cow<'static, str>,
+    pub(crate) name: Cow<'static, str>,
     text: Option<String>,
     /// Most labels are in no trace, and those of a batch are in many.
     encoded: OnceCell<JsonString>,
@@ -36,20 +36,6 @@ impl SpanLabel {
     pub(super) fn new(name: impl Into<Cow<'static, str>>, text: Option<String>) -> Self {
         let text = text.map(|text| clipped(text, MAX_UNMASKED_TEXT));
         SpanLabel { name: name.into(), text, encoded: OnceCell::new() }
-    }
-}
-
-/// Returns the name of the span for an output that a later turn completes.
-pub fn storage_name(operation: &EventKind<'_>) -> &'static str {
-    match operation {
-        EventKind::Submit { durable: false, steps, .. }
-            if matches!(steps.last(), Some(TracedStep::Write { .. })) =>
-        {
-            "write"
-        }
-        EventKind::Submit { .. } => "sync",
-        EventKind::Read { .. } => "read",
-        _ => "RDMA",
     }
 }
 
@@ -88,7 +74,7 @@ impl LabelPolicy {
     }
 
     /// Returns the masked text of a label.
-    pub(super) fn text<'a>(&self, label: &'a SpanLabel) -> Option<&'a JsonString> {
+    pub(crate) fn text<'a>(&self, label: &'a SpanLabel) -> Option<&'a JsonString> {
         let (LabelPolicy::Values(mask), Some(text)) = (self, &label.text) else { return None };
         Some(label.encoded.get_or_init(|| JsonString::new(&clipped(mask(text), MAX_TEXT))))
     }

@@ -1,7 +1,8 @@
 //! Follows one direction of a client's stream through its chunks, which may be cut anywhere, lost and repeated.
 
-use crate::otlp::{AttemptHandle, ExportDecoder, StreamBytes, StreamValue};
+use super::attempts::AttemptHandle;
 use seedfast_sim::BTreeMap;
+use seedfast_sim::otlp::{ExportDecoder, StreamBytes, StreamValue};
 use seedfast_sim::stream::StreamChunk;
 use std::collections::VecDeque;
 use std::ops::Range;
