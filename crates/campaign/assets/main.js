@@ -86,8 +86,9 @@ class Page {
     if (this.run.why?.windows.length) id('why').onclick = () => this.decision();
     id('title').title = `${head.about}. ${head.events} events, trace ${head.hash}, ${head.program} ${head.version}, commit ${head.commit}`;
     const verdict = id('verdict'), broken = head.broken;
-    verdict.className = broken ? 'broken' : 'held';
-    verdict.replaceChildren(element('b', {}, broken ? `BROKEN ${broken.invariant}` : 'HELD'),
+    verdict.className = broken || head.vanished ? 'broken' : 'held';
+    const withoutFailure = head.vanished ? `NOT REPRODUCED ${head.vanished}` : 'HELD';
+    verdict.replaceChildren(element('b', {}, broken ? `BROKEN ${broken.invariant}` : withoutFailure),
       ` ${broken ? broken.what : `${head.events.toLocaleString('en')} events, ${clock(this.run.end, 1e6)} simulated`}`);
     if (this.run.leftOut) verdict.append(` (the first ${this.run.leftOut} events are left out)`);
     verdict.title = verdict.textContent;

@@ -186,6 +186,9 @@ fn a_bundle_keeps_its_limit_and_one_of_an_earlier_release_has_deep_values() {
     // Adding the statement fixes that failure.
     assert_eq!(failure(deep, &text(ordinary)), None);
     assert_eq!(failure(ordinary, &text(deep)), None);
+    // This key marks the typed nodes of an early plan.
+    let early = text(ordinary).replace("[plan.settings]\n", "[plan.settings]\nown-disk-draws = 1\n");
+    assert_eq!(failure(ordinary, &early.replace("format = 10", "format = 8")), None);
     let released = Bundle::from_text(include_str!("../fixtures/poller-0.1.6.repro"), "the bundle").unwrap();
     assert!(released.plan.has(&PlanKey::DeepValues));
 }

@@ -51,7 +51,7 @@ fn assert_pinned(protocol: impl Scenario + 'static, file: &str) {
     assert_replay_pinned(&format!("protocol/{file}"), &command(protocol, "replay", &path, 1));
 }
 
-/// Unlike the plan of a seed, that of an exploration does not have the setting `seedfast-ends-ready`.
+/// The plan of a seed shows that its program counted a caught panic as a failure. Of an exploration, only the verdict does.
 #[test]
 fn a_bundle_that_ended_at_a_caught_panic_still_does() {
     for file in ["caught-panic-0.1.7.repro", "caught-panic-explored-0.1.7.repro"] {

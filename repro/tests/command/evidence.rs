@@ -353,7 +353,10 @@ fn the_script_of_a_stored_test_stops_at_a_failed_command() {
     let json = in_directory(&scratch, &format!("{RUN} --seeds 0..1 --json")).exits(1).json();
     let bundle = read_text(scratch.0.join(json["failed"][0]["bundle"].as_str().unwrap()));
     assert!(!bundle.contains("strict"), "{bundle}");
-    scratch.put("old.repro", bundle);
+    let lines = bundle.split_inclusive('\n').filter(|line| !line.starts_with("release = "));
+    let old = lines.collect::<String>().replace("format = 10", "format = 9");
+    assert!(old.contains("format = 9"), "{old}");
+    scratch.put("old.repro", old);
     let replay = in_directory(&scratch, "replay old.repro").exits(1);
     assert!(!replay.out.contains("exited with status 7"), "{}", replay.out);
 }

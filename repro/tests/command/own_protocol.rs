@@ -178,6 +178,10 @@ fn a_shrunk_stall_holds_once_its_bug_is_fixed() {
         assert_eq!(ran.out.contains("cluster      shrunk from 2 clients to 1"), clients == 1, "{}", ran.out);
         seedfast(bug, &["replay", &out]).exits(1);
         seedfast(Bug::None, &["replay", &out]).prints("NOT REPRODUCED");
+        let page = scratch.file("small.html");
+        seedfast(Bug::None, &["show", &out, "--out", &page]).exits(0).prints("NOT REPRODUCED");
+        let traces = scratch.file("small.json");
+        seedfast(Bug::None, &["show", &out, "--otlp", &traces]).exits(0).prints("NOT REPRODUCED");
     }
 }
 

@@ -7,6 +7,9 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::sync::OnceLock;
 
+/// The release of this build.
+pub(crate) const RELEASE: &str = env!("CARGO_PKG_VERSION");
+
 /// Everything about a build that can change a trace. Values that could not be determined are `unknown`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -87,6 +87,9 @@ pub(crate) fn show(
                 violation_text(&outcome.failed_check().unwrap_or_default(), &broken.violation.what, paint);
             format!("{}  {}\n\n{violation}", paint.bad("BROKEN"), drawing.title())
         }
+        None if target::vanished_failure(&case, outcome).is_some() => {
+            format!("{}  {}\n\n", paint.bad("NOT REPRODUCED"), drawing.title())
+        }
         None => format!("{}  {}\n\n", paint.good("HELD"), drawing.title()),
     };
     let kib = page.len().div_ceil(1024);
@@ -134,7 +137,11 @@ impl Drawing {
                 scenario.name(),
             ))
         })??;
-        Ok(Drawing { origin: case.origin(), ..drawing })
+        let mut drawing = Drawing { origin: case.origin(), ..drawing };
+        if let Some(invariant) = target::vanished_failure(case, &drawing.outcome) {
+            drawing.head["vanished"] = invariant.into();
+        }
+        Ok(drawing)
     }
 
     /// Returns the name of the run.

@@ -11,6 +11,7 @@ use seedfast_harness::inert;
 use seedfast_sim::trace::NoTrace;
 use seedfast_sim::{Broken, Outcome, Scenario, World};
 use std::fmt::Write as _;
+use std::io::Write as _;
 
 /// Replays the text of a bundle in a test. The bundle's scenario must be one of `scenarios`.
 ///
@@ -28,13 +29,30 @@ use std::fmt::Write as _;
 /// scenarios.
 pub fn replay_bundle(scenarios: &[&'static dyn Scenario], text: &str) {
     let failure = match judge_bundle(scenarios, text).map(|outcome| outcome.broken) {
-        Ok(None) => return,
+        Ok(None) => return note_vanished_failure(text),
         Ok(Some(Broken { violation, at, event })) => {
             format!("{} broke at {}, event {event}: {}", violation.invariant, super::time(at), violation.what)
         }
         Err(problem) => problem.without_advice(),
     };
     panic!("{}", inert::text(&failure));
+}
+
+/// Reports that a run without a failure shows no fix, if another release has recorded a failure in its bundle.
+fn note_vanished_failure(text: &str) {
+    if let Ok(bundle) = Bundle::from_text(text, "the bundle")
+        && !bundle.is_edited()
+        && let Some(release) = bundle.other_release()
+        && let Some(invariant) = bundle.verdict.as_ref().and_then(|verdict| verdict.invariant.as_deref())
+    {
+        let note = format!(
+            "note: seed {} no longer shows the failure ({invariant}) that release {release} recorded, but its run may \
+             differ in this release; check the fix with `fixed`",
+            bundle.seed
+        );
+        // The test runner discards the `eprintln!` of a test that passes, but not this.
+        let _ = std::io::stderr().write_all(format!("\n{}\n", inert::text(&note)).as_bytes());
+    }
 }
 
 /// Replays the text of a bundle and returns the outcome, whatever build wrote the bundle.

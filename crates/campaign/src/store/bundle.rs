@@ -17,7 +17,7 @@ pub(crate) mod legacy;
 mod sentence;
 
 use crate::base::files;
-use crate::base::identity::BuildIdentity;
+use crate::base::identity::{BuildIdentity, RELEASE};
 use crate::base::old_program;
 use crate::base::secrets;
 use crate::base::user_error::UserError;
@@ -38,8 +38,6 @@ pub use crate::store::rate::FailureRate;
 
 /// The format that this build writes. It also reads those of all earlier builds.
 pub const FORMAT: i64 = 10;
-/// The release of this build.
-pub(crate) const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The first format in which the name of a user's judge differs from an equal one of the engine.
 const FORMAT_WITH_MARKED_NAMES: i64 = 10;
 
@@ -431,11 +429,6 @@ impl Bundle {
             Some(identity) => FailureKind::of_identity(identity),
             None => sentence::kind(invariant.as_ref()?, what.as_deref().unwrap_or_default()),
         })
-    }
-
-    /// Returns the release that ran the seed, unless it is that of this build.
-    pub(crate) fn other_release(&self) -> Option<&str> {
-        self.release.as_deref().filter(|release| *release != RELEASE)
     }
 
     /// Whether the scenario, the seed or the plan was changed after the bundle had been written.

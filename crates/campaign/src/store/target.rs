@@ -1,17 +1,17 @@
 //! The run that the arguments of a command name: a seed of a scenario, or a bundle.
 
 use crate::base::hint::ReplayHint;
-use crate::base::identity::BuildIdentity;
+use crate::base::identity::{BuildIdentity, RELEASE};
 use crate::base::old_program::{self, UPGRADE_FROM};
 use crate::base::text::{Console, wrapped};
 use crate::base::user_error::UserError;
 use crate::base::{parameters, seeds};
 use crate::run::execute;
 use crate::run::failure_kind::FailureKind;
-use crate::store::bundle::{Bundle, RELEASE, SavedVerdict};
+use crate::store::bundle::{Bundle, SavedVerdict};
 use crate::store::origin::RunOrigin;
 use crate::store::{scenario_files, scenarios};
-use seedfast_sim::{Plan, PlanKey, Scenario};
+use seedfast_sim::{Outcome, Plan, PlanKey, Scenario};
 use std::path::Path;
 
 /// The run to replay.
@@ -35,6 +35,11 @@ impl ReplayTarget {
 }
 
 impl Bundle {
+    /// Returns the release that ran the seed, unless it is that of this build.
+    pub(crate) fn other_release(&self) -> Option<&str> {
+        self.release.as_deref().filter(|release| *release != RELEASE)
+    }
+
     fn is_directed(&self) -> bool {
         self.plan.clone().has(&PlanKey::Directed)
     }
@@ -191,4 +196,9 @@ pub(crate) fn warn_of_stand_ins(scenario: &dyn Scenario, console: &mut Console<'
 /// Returns the verdict that a replay must reproduce.
 pub(crate) fn recorded(case: &ReplayTarget) -> Option<&SavedVerdict> {
     case.bundle.as_ref().filter(|bundle| !bundle.is_edited())?.verdict.as_ref()
+}
+
+/// Returns the invariant that broke in the run of the bundle, if `outcome`, which is of a whole run, has no failure.
+pub(crate) fn vanished_failure<'a>(case: &'a ReplayTarget, outcome: &Outcome) -> Option<&'a str> {
+    recorded(case).filter(|_| outcome.broken.is_none())?.invariant.as_deref()
 }

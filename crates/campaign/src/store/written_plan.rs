@@ -163,6 +163,9 @@ impl WrittenPlan {
         if let Some(key) = settings.keys().find(|key| matches!(key, PlanKey::Parameter(_))) {
             return Err(unknown_setting(&key.to_string()));
         }
+        if let Some(name) = parameters.keys().find(|name| settings.contains_key(&PlanKey::named(name))) {
+            return Err(repeated_setting(name));
+        }
         settings.extend(parameters.into_iter().map(|(name, value)| (name.into(), value)));
         let plan = Plan::new(schedule.into_schedule()?, settings);
         check_receivers(&plan.schedule, plan.has_programs()).map(|()| plan)
@@ -176,14 +179,16 @@ impl WrittenPlan<NamedNumbers> {
             return Err(unknown_setting(name));
         }
         if let Some(name) = parameters.keys().find(|name| settings.contains_key(*name)) {
-            return Err(format!(
-                "`{name}` is in [plan.settings] and in [plan.parameters]: remove one of them"
-            ));
+            return Err(repeated_setting(name));
         }
         parameters.append(&mut settings);
         let plan = NumberedPlan { numbers: parameters, schedule: schedule.into_schedule()? };
         check_receivers(&plan.schedule, plan.has_programs()).map(|()| plan)
     }
+}
+
+fn repeated_setting(name: &str) -> String {
+    format!("`{name}` is in [plan.settings] and in [plan.parameters]: remove one of them")
 }
 
 fn unknown_setting(name: &str) -> String {

@@ -136,7 +136,6 @@ pub(super) fn watch(tasks: impl FnOnce()) {
         // They depend on the build, so they stay out of the message, which is part of the trace.
         #[cfg(feature = "sim")]
         seedfast_sim::remark_on_next_panic(&_callers);
-        // The number of this line is in the traces of stored bundles.
         panic!("{refusal}; or test the unchanged program with seedfast-host (docs/protocols/tokio.md)");
     }
     result.unwrap_or_else(|payload| panic::resume_unwind(payload));

@@ -106,7 +106,7 @@ fn the_mix_has_every_built_in_scenario_and_every_component() {
 
 /// The tests of `seedfast` run the other bundles of each release.
 #[test]
-fn stored_bundles_keep_their_verdicts_and_traces() {
+fn stored_bundles_keep_their_verdicts() {
     let built_in = seedfast_scenarios::all();
     let mut runs = BTreeMap::new();
     let mut pins = Vec::new();

@@ -25,7 +25,7 @@ use crate::run::rerun::Mismatch;
 use crate::run::trial::Trial;
 use crate::store::bundle::{self, Bundle, ScenarioInputs};
 use crate::store::recorded::RecordedEvents;
-use crate::store::target::{ReplayTarget, find, recorded, warn};
+use crate::store::target::{ReplayTarget, find, recorded, vanished_failure, warn};
 use determinism::{check_in_time, explain_difference};
 use seedfast_sim::explanation::Explanation;
 use seedfast_sim::trace::EventKind;
@@ -279,7 +279,8 @@ fn run_and_report(
         console.print(&format!("\n{}", report::mismatch(mismatch, paint, again)))?;
     }
     // Within one release, an edit of the user's has removed the failure. Between two, the engine may have.
-    let is_lost = vanished_failure(case, &replayed).is_some()
+    let is_lost = !replayed.is_cut
+        && vanished_failure(case, &replayed.outcome).is_some()
         && case.bundle.as_ref().is_some_and(|bundle| bundle.other_release().is_some());
     let exit_code = match replayed.outcome.failed_check() {
         _ if mismatch.is_some() || is_lost || (options.check && is_another_build_s) => 3,
@@ -287,11 +288,6 @@ fn run_and_report(
         check => u8::from(check.is_some()),
     };
     Ok(ReplayResult { exit_code, replayed: Some(replayed), mismatch })
-}
-
-/// Returns the invariant that broke in the run of the bundle, if this run has ended without any failure.
-fn vanished_failure<'a>(case: &'a ReplayTarget, replayed: &Replayed) -> Option<&'a str> {
-    recorded(case).filter(|_| !replayed.is_cut && replayed.outcome.broken.is_none())?.invariant.as_deref()
 }
 
 /// Prints the last line and returns the exit code, if a signal has arrived.
@@ -376,7 +372,9 @@ pub(crate) fn summary(
             }
             text.push('\n');
         }
-        None if let Some(invariant) = vanished_failure(case, replayed) => {
+        None if !replayed.is_cut
+            && let Some(invariant) = vanished_failure(case, &replayed.outcome) =>
+        {
             let _ = writeln!(text, "{}  {}, seed {seed}\n", paint.bad("NOT REPRODUCED"), scenario.name());
             let _ = writeln!(
                 text,

@@ -68,7 +68,11 @@ pub(super) fn export(
         exporter.finish().map_err(|error| export_error(error, path))
     })?;
     let paint = console.paint();
-    let verdict = if outcome.broken.is_some() { paint.bad("BROKEN") } else { paint.good("HELD") };
+    let verdict = match outcome.broken {
+        Some(_) => paint.bad("BROKEN"),
+        None if target::vanished_failure(case, &outcome).is_some() => paint.bad("NOT REPRODUCED"),
+        None => paint.good("HELD"),
+    };
     let mut heading = format!("{verdict}  {name}, {}\n\n", case.origin());
     if let Some(violation) = outcome.broken.as_ref().map(|broken| &broken.violation) {
         heading += &violation_text(&outcome.failed_check().unwrap_or_default(), &violation.what, paint);

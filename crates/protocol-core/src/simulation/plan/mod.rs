@@ -29,7 +29,7 @@ use phases::RunPhases;
 use restrictions::SeedRestrictions;
 use row::SituationDraw;
 use seedfast_boundary::PeerSet;
-use seedfast_harness::sampler::{Draws, MILLI, environment};
+use seedfast_harness::sampler::{Draws, environment};
 use seedfast_harness::{ProtocolSearch, add_clients};
 use seedfast_runtime::transport;
 use seedfast_sim::{Plan, PlanKey, Scenario, Turns};
@@ -107,7 +107,7 @@ pub(super) fn explored_plan(planner: &ProtocolPlanner<'_>, seed: u64) -> Plan {
     edit(planner, &mut plan, seed);
     plan.schedule.turns = Turns::default();
     // The final checks give a slow protocol as much time as in a seed.
-    plan.set(PlanKey::LongestTimerMillis, pilot::timers(planner).longest() / MILLI);
+    phases::set_recovery_time(pilot::timers(planner), &mut plan);
     messages::set_link_timeout(planner, &mut plan, messages::SHORTEST_LINK_TIMEOUT);
     if let Some(drawn) = plan.get(&PlanKey::OperationsDrawn) {
         plan.set(PlanKey::OperationsDrawn, drawn.min(EXPLORED_OPERATIONS));

@@ -5,7 +5,7 @@
 use super::full_stack::reconnection_time;
 use crate::simulation::statements::{SimulationSpec, nanos};
 use seedfast_harness::sampler::{MILLI, SECOND};
-use seedfast_harness::time_stretch;
+use seedfast_harness::{TimerProfile, time_stretch};
 use seedfast_sim::{Nanos, Plan, PlanKey};
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -39,6 +39,14 @@ pub(in crate::simulation) static PINNED: LazyLock<[String; 8]> = LazyLock::new(|
     ]
     .map(String::from)
 });
+
+/// Gives the plan of an exploration or of a directed test as much time to recover as a seed with these timers has.
+///
+/// It leaves out `TimeoutMillis`, which marks the plans that seeds draw, and stretches the longest timer instead.
+pub(in crate::simulation) fn set_recovery_time(timers: &TimerProfile, plan: &mut Plan) {
+    let stretched = DEFAULT_RECOVERY * time_stretch(timers.main()) / TIMEOUTS_PER_RECOVERY;
+    plan.set(PlanKey::LongestTimerMillis, timers.longest().max(stretched) / MILLI);
+}
 
 /// The course of one run, as its plan gives it.
 #[derive(Clone, Copy)]

@@ -17,7 +17,7 @@ pub use requests::ScriptedRequest;
 
 use crate::definition::ProtocolDefinition;
 use crate::simulation::plan::deployed::set_deployed;
-use crate::simulation::plan::phases::RunPhases;
+use crate::simulation::plan::phases::{RunPhases, set_recovery_time};
 use crate::simulation::plan::pilot::timers;
 use crate::simulation::plan::sample_plan;
 use crate::simulation::statements::ProtocolPlanner;
@@ -259,7 +259,7 @@ impl<S: TypedService> DirectedTest<S> {
         }
         plan.remove(&PlanKey::DeviceIsNvm);
         plan.remove(&PlanKey::LogCheckpointInterval);
-        plan.set(PlanKey::LongestTimerMillis, timers(protocol.deployed()).longest() / MILLI);
+        set_recovery_time(timers(protocol.deployed()), &mut plan);
         if self.settings.len() < protocol.definition.settings.len() {
             set_deployed(protocol, &mut plan);
         }
