@@ -250,7 +250,9 @@ impl PointFinder<'_> {
         self.turn =
             Some(FollowedTurn { node: number, gaps: Vec::new(), has_outputs: false, has_logged: false });
         let node = &mut self.nodes[usize::from(number)];
-        node.has_completed_write |= matches!(input, TurnInput::Completion { operation: Some(done), .. } if node.volatile.is_writing(&done.id));
+        if let TurnInput::Completion { operation: Some(done), .. } = input {
+            node.has_completed_write |= node.volatile.is_writing(&done.id);
+        }
         if node.last_turn_at.replace(self.now) != Some(self.now) {
             node.turns_with_outputs = 0;
             if matches!(input, TurnInput::Message(delivery) if !matches!(delivery.kind, MessageKind::Close { .. }))

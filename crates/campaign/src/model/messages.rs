@@ -27,7 +27,7 @@ pub(crate) enum MessageKind {
 
 /// The client and the node of a connection.
 #[derive(Clone, Copy)]
-pub(crate) struct ConnectionEnds {
+pub(crate) struct ConnectionParties {
     pub(crate) client: Actor,
     pub(crate) node: u8,
 }

@@ -2,7 +2,7 @@
 //!
 //! A record of a trace names a message, an operation or a connection only by its number. [`RunReader`] resolves these
 //! numbers, so that a [`ModelEvent`] has the things themselves: a turn has the message that it receives, or the
-//! operation that it completes. A view matches on [`RunFact`], and pairs nothing.
+//! operation that it completes. A view matches on `RunFact`, and pairs nothing.
 //!
 //! | part | has |
 //! |---|---|
@@ -24,10 +24,10 @@ pub(crate) mod spool;
 mod storage;
 
 pub use descriptions::Descriptions;
-pub(crate) use messages::{ConnectionEnds, MessageDelivery, MessageKind, RunMessage};
+pub(crate) use messages::{ConnectionParties, MessageDelivery, MessageKind, RunMessage};
 pub use reader::{RECORDED_MESSAGES, RunReader};
 pub(crate) use reader::{read, read_excerpt, read_records, records};
-pub(crate) use storage::{OperationKind, StorageOperation, WriteStage};
+pub(crate) use storage::{OperationKind, StorageOperation, WriteProgress};
 
 use seedfast_boundary::{Geometry, Instant, Now, ObservationKind};
 use seedfast_sim::Nanos;
@@ -66,7 +66,7 @@ pub(crate) enum RunFact<'a> {
     /// The network drops a copy of a message, or holds it back.
     Intercept(Option<Rc<RunMessage>>),
     /// A device executes a step of an operation, or loses it.
-    Progress { device: u8, operation: Option<Rc<StorageOperation>>, stage: WriteStage },
+    Progress { device: u8, operation: Option<Rc<StorageOperation>>, stage: WriteProgress },
     /// A one-sided write of a peer changes the node's memory.
     RemoteWrite,
     /// A power loss leaves this of the writes that were not durable. Each has its operation at the same position.
@@ -95,9 +95,9 @@ pub(crate) enum TurnInput {
         has_data: bool,
     },
     /// A command of an operator, with its connection if a client has sent it.
-    Command(Option<ConnectionEnds>),
+    Command(Option<ConnectionParties>),
     /// A client detects that a node has lost this connection.
-    BrokenConnection(u64, Option<ConnectionEnds>),
+    BrokenConnection(u64, Option<ConnectionParties>),
     /// The queue towards a peer has become shorter.
     SendQueue,
     /// A one-sided write of a peer has ended.
@@ -132,7 +132,7 @@ impl RunFact<'_> {
         let operation = match self {
             Self::Submit(operation) => operation,
             Self::Turn { input: TurnInput::Completion { operation, .. }, .. }
-            | Self::Progress { operation, stage: WriteStage::Lost, .. } => operation.as_ref()?,
+            | Self::Progress { operation, stage: WriteProgress::Lost, .. } => operation.as_ref()?,
             _ => return None,
         };
         matches!(operation.kind, OperationKind::Write | OperationKind::Sync).then_some(operation)

@@ -3,8 +3,8 @@
 
 use super::messages::{KeptMessage, MessageTable};
 use super::{
-    ConnectionEnds, MessageDelivery, MessageKind, ModelEvent, OperationKind, RunFact, RunMessage,
-    StorageOperation, TurnInput, WriteStage,
+    ConnectionParties, MessageDelivery, MessageKind, ModelEvent, OperationKind, RunFact, RunMessage,
+    StorageOperation, TurnInput, WriteProgress,
 };
 use seedfast_boundary::{ObservationKind, OperationId};
 use seedfast_sim::otlp::RequestKey;
@@ -130,7 +130,7 @@ pub struct RunReader {
     keeps_bytes: bool,
     operations: BTreeMap<(Actor, OperationId), Rc<StorageOperation>>,
     late_operations: BTreeSet<(Actor, OperationId)>,
-    connections: BTreeMap<u64, ConnectionEnds>,
+    connections: BTreeMap<u64, ConnectionParties>,
     /// The closes that have not arrived, by their connections. The record of such an arrival has no id.
     closes: BTreeMap<u64, Rc<RunMessage>>,
     /// The index of each node's latest turn.
@@ -211,9 +211,11 @@ impl RunReader {
             EventKind::Submit { op, .. } | EventKind::Read { op, .. } | EventKind::Remote { op, .. } => {
                 RunFact::Submit(self.submit(record, op))
             }
-            EventKind::Landed { device, op, .. } => self.progress(record, device, op, WriteStage::Visible),
-            EventKind::Durable { device, op, .. } => self.progress(record, device, op, WriteStage::Durable),
-            EventKind::Vanished { device, op, .. } => self.progress(record, device, op, WriteStage::Lost),
+            EventKind::Landed { device, op, .. } => self.progress(record, device, op, WriteProgress::Visible),
+            EventKind::Durable { device, op, .. } => {
+                self.progress(record, device, op, WriteProgress::Durable)
+            }
+            EventKind::Vanished { device, op, .. } => self.progress(record, device, op, WriteProgress::Lost),
             EventKind::Image { device, ref writes } => {
                 let operations =
                     writes.iter().map(|write| self.operations.get(&(record.who, write.op)).cloned());
@@ -300,7 +302,8 @@ impl RunReader {
             if let MessageKind::Request { connection: connection @ 1.., .. }
             | MessageKind::Close { connection } = kind
             {
-                self.connections.insert(connection, ConnectionEnds { client: record.who, node: outcome.to });
+                self.connections
+                    .insert(connection, ConnectionParties { client: record.who, node: outcome.to });
             }
             if let MessageKind::Close { connection } = kind {
                 self.closes.insert(connection, message.clone());
@@ -344,7 +347,7 @@ impl RunReader {
         record: &Event<'_>,
         device: u8,
         id: OperationId,
-        stage: WriteStage,
+        stage: WriteProgress,
     ) -> RunFact<'static> {
         RunFact::Progress { device, operation: self.operations.get(&(record.who, id)).cloned(), stage }
     }

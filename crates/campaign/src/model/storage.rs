@@ -20,7 +20,7 @@ pub(crate) enum OperationKind {
 
 /// What a device has done with a step of an operation.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WriteStage {
+pub(crate) enum WriteProgress {
     Visible,
     Durable,
     /// It was in flight when its process crashed.

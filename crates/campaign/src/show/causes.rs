@@ -3,7 +3,7 @@
 
 use super::picture::Picture;
 use crate::model::{
-    MessageKind, ModelEvent, OperationKind, RunFact, StorageOperation, TurnInput, WriteStage,
+    MessageKind, ModelEvent, OperationKind, RunFact, StorageOperation, TurnInput, WriteProgress,
 };
 use seedfast_sim::trace::Actor;
 use std::collections::{HashMap, HashSet};
@@ -81,9 +81,9 @@ impl Causes {
                 if let Some(submitted) = submitted(operation) {
                     edge(Some(submitted), EdgeKind::Storage);
                     let previous = self.progress.insert(submitted, record);
-                    edge(previous.filter(|_| *stage == WriteStage::Durable), EdgeKind::Storage);
+                    edge(previous.filter(|_| *stage == WriteProgress::Durable), EdgeKind::Storage);
                 }
-                if *stage == WriteStage::Lost {
+                if *stage == WriteProgress::Lost {
                     // The next incarnation starts without this write.
                     self.ended.entry(lane).or_default().push(record);
                 } else {

@@ -257,7 +257,10 @@ impl PictureBuilder {
                 if let MessageKind::Request { connection, .. } | MessageKind::Close { connection } = kind {
                     self.connections.insert(*connection);
                 }
-                let has_lane = !matches!(kind, MessageKind::Response { connection } if !self.connections.contains(connection));
+                let has_lane = match kind {
+                    MessageKind::Response { connection } => self.connections.contains(connection),
+                    _ => true,
+                };
                 let description = event.description(words);
                 for message in messages {
                     let to = if has_lane { message.to } else { Actor::World };

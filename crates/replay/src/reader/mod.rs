@@ -195,10 +195,18 @@ fn replay_turn(
     let number = session.replay.so_far().0 + 1;
     session.selection.until = Some(Until::Turn(number));
     let ending = session.run(|_| Ok(()))?;
+    let has_diverged = matches!(ending, Ending::Panicked { .. } | Ending::Differs(_));
+    // The survey, which replays without observations, has passed this turn.
+    if has_diverged && number < recording.turns {
+        let path = recording.path.display();
+        return Err(UserError::new(format!(
+            "{path} does not replay to its end with its observations: leave it out, or see `replay -v {path}`"
+        )));
+    }
     let turn = session.observed_turn().filter(|turn| turn.number == number);
     let mut turn = turn.ok_or_else(|| truncated(&recording.path))?;
     // The real node has ended within this turn, or has had other outputs.
-    if !session.replay.compared() || matches!(ending, Ending::Panicked { .. } | Ending::Differs(_)) {
+    if !session.replay.compared() || has_diverged {
         turn.outputs.retain(|output| matches!(output, Output::Observe { .. }));
     }
     // Recovery reads much, and no view shows any of it.
