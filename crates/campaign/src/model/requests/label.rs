@@ -11,7 +11,7 @@ const MAX_NAME: usize = 64;
 /// Maximum number of bytes of a text. Real values may have megabytes.
 const MAX_TEXT: usize = 1000;
 /// Maximum number of bytes of a text before masking. A cut can hide a secret from the mask, so this one lies far
-/// beyond [`MAX_TEXT`], and is exported only if masking removes most of the text.
+/// beyond the cut of an exported text, and is exported only if masking removes most of the text.
 pub const MAX_UNMASKED_TEXT: usize = 8 * MAX_TEXT;
 
 /// What an export contains of described values.
