@@ -53,7 +53,7 @@ const FORMAT_WITH_UPGRADES: &str = "seedfast campaign, format 8";
 /// The format whose failures have their plans as bundles write them, and may have `lacks_new_process`.
 /// It adds `canaries` and the `rules` of evidence.
 const FORMAT_WITH_CANARIES: &str = "seedfast campaign, format 9";
-/// The format whose failures have bundles of format 10.
+/// The format whose failures have bundles of format 10. It adds the `kind` of subjects, and `user(NAME)` for warnings.
 const NEWEST_FORMAT: &str = "seedfast campaign, format 10";
 /// Minimum time between two saves.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -170,7 +170,8 @@ impl SavedCampaign {
             tally.canaries.is_some()
                 || tally.evidence.subjects().values().any(|subject| !subject.rules().is_empty())
         });
-        let format = if !self.sums.signatures.is_empty() {
+        let has_subjects = self.sums.tallies.iter().any(|tally| !tally.evidence.subjects().is_empty());
+        let format = if !self.sums.signatures.is_empty() || has_subjects {
             NEWEST_FORMAT
         } else if has_warnings || has_canaries_or_rules {
             FORMAT_WITH_CANARIES

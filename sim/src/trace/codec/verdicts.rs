@@ -17,7 +17,9 @@ pub fn is_verdict_on_process(invariant: &str, what: &str) -> bool {
         FailureName::Livelock | FailureName::Storage => begins_with_endpoint,
         _ => {
             let message = if begins_with_endpoint { Some(rest) } else { of_scene };
-            message.is_some_and(|message| message.starts_with(&format!("contract {invariant}")))
+            let after_name =
+                message.and_then(|message| message.strip_prefix("contract ")?.strip_prefix(invariant));
+            after_name.is_some_and(|rest| rest.starts_with([' ', ':']))
         }
     }
 }
