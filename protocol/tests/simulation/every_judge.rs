@@ -91,19 +91,19 @@ fn report(protocol: Protocol<Loner>, line: &str, code: u8) -> String {
 #[test]
 fn seeds_explorations_and_directed_tests_have_the_same_final_checks() {
     for (mistake, words) in MISTAKES {
-        for line in ["run --seeds 0..1", "explore"] {
+        for line in ["run --seeds 0..1", "explore loners"] {
             let report = report(loners(mistake), line, 1);
             assert!(report.contains("BROKEN") && report.contains(words), "{line}: {report}");
         }
         fails(loners(mistake).directed(), words, |cluster| cluster.run_for(Duration::from_secs(1)));
     }
-    report(loners(Mistake::None), "explore", 0);
+    report(loners(Mistake::None), "explore loners", 0);
     loners(Mistake::None).directed().run(|cluster| cluster.run_for(Duration::from_secs(1)));
 }
 
 #[test]
 fn an_exploration_waits_for_the_digests_of_a_slow_protocol() {
-    report(ticking(Mistake::None, Duration::from_secs(20)), "explore --bound 0", 0);
+    report(ticking(Mistake::None, Duration::from_secs(20)), "explore loners --bound 0", 0);
 }
 
 /// Removes the lines of the settings of each plan that meet a condition.

@@ -110,9 +110,10 @@ fn a_condition_at_time_zero_precedes_the_first_turns() {
     let protocol = judged();
     let seed =
         seeds_with(&protocol, late_copies()).find(|seed| run(&protocol, *seed).broken.is_some()).unwrap();
-    let mut plan = protocol.plan(seed);
-    plan.schedule.faults.iter_mut().for_each(|timed| timed.at = timed.at.max(1));
-    assert_eq!(traced(&protocol, seed, &plan).0.broken, None);
+    let (_, trace) = traced(&protocol, seed, &protocol.plan(seed));
+    let events = TraceReader::new(&trace).unwrap().map(Result::unwrap);
+    let mut before_turns = events.take_while(|event| !matches!(event.what, EventKind::Turn { .. }));
+    assert!(before_turns.any(|event| matches!(event.what, EventKind::Fault { .. })));
 }
 
 #[test]

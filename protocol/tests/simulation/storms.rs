@@ -107,7 +107,8 @@ fn a_protocol_without_assumptions_has_storms() {
 fn an_exploration_has_the_threshold_of_a_seed() {
     let folder = tempfile::tempdir().unwrap();
     let protocol = echoing(EchoPattern::Accumulating, 2);
-    let report = command(protocol, "explore --bound 0 --no-shrink --out", folder.path().to_str().unwrap(), 1);
+    let line = format!("explore {} --bound 0 --deviations loss --no-shrink --out", protocol.name());
+    let report = command(protocol, &line, folder.path().to_str().unwrap(), 1);
     assert!(report.contains(" 100000 were caused only by other messages"), "{report}");
 }
 

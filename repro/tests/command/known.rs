@@ -197,6 +197,14 @@ fn a_kept_failure_is_tried_first_against_the_current_code() {
 }
 
 #[test]
+fn a_stored_regression_of_format_4_still_fails() {
+    let out = Scratch::new("known-format-4");
+    let mut run = seedfast(&["run", "toy-double-vote", "--seeds", "1", "--no-shrink", "--out", out.path()]);
+    let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/campaigns/format-10");
+    ended(run.current_dir(stored).output()).exits(1).prints("1 of 1 regression: T1");
+}
+
+#[test]
 fn stored_regressions_and_known_failures_are_still_read() {
     let stored = |line: &[&str]| {
         ended(

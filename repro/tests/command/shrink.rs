@@ -204,7 +204,7 @@ fn the_printed_test_equals_the_pasted_one_and_fails_with_the_bug() {
 
 #[test]
 fn stored_campaigns_from_format_7_on_are_merged_and_their_bundles_replay() {
-    for format in [7, 8, 9] {
+    for format in 7..=10 {
         let stored = format!("{}/tests/campaigns/format-{format}", env!("CARGO_MANIFEST_DIR"));
         ours(&["merge", &stored]).exits(1).prints("toy-double-vote");
         ours(&["replay", &format!("{stored}/toy-double-vote-26.repro"), "--check"]).exits(1);

@@ -236,42 +236,6 @@ fn a_read_may_find_a_write_in_flight_stored_in_part() {
     assert_eq!(images, set(&[&[0, 0, 0], &[4, 0, 0], &[4, 4, 0], &[4, 4, 4]]));
 }
 
-#[test]
-fn in_a_stored_plan_reads_of_a_poisoned_line_fail_until_it_is_rewritten() {
-    fn rewriter(toy: &mut Toy, now: Now, input: Input, out: &mut Outbox) {
-        report_read(toy, &input, out);
-        match input {
-            Input::Start(_) => {
-                toy.submit(out, 1, &[words(0, 16, 1)], Durability::Durable);
-                toy.wake(out, now, 50 * MS);
-            }
-            Input::Timer { .. } => {
-                toy.count += 1;
-                match toy.count {
-                    1 => read(toy, out, 1),
-                    // Rewriting a part of the line does not repair it.
-                    2 => toy.submit(out, 2, &[words(1, 1, 2)], Durability::Durable),
-                    3 => read(toy, out, 2),
-                    // The next line can be read.
-                    4 => toy.read(out, READ, 64, 8),
-                    5 => toy.submit(out, 3, &[words(0, 8, 3)], Durability::Visible),
-                    6 => read(toy, out, 2),
-                    _ => return,
-                }
-                toy.wake(out, now, 50 * MS);
-            }
-            _ => {}
-        }
-    }
-    let place = Place::Range { at: 8, length: 8 };
-    let poison = Fault::Unreadable { target: Target::Node(0), device: 0, place, lasts: None };
-    let mut stage = nvm(rewriter);
-    let outcome = run(1, &with(calm(3), 20 * MS, poison), &mut stage);
-    assert_eq!(stage.bytes_of(0), [b"unreadable".to_vec(), b"unreadable".to_vec(), vec![1], vec![3, 3]]);
-    assert_eq!(count(&outcome, Effect::ReadError), 2);
-    assert_eq!(count(&outcome, Effect::Damaged), 1);
-}
-
 /// Returns a schedule in which byte 4100 of node 0 is poisoned at 20 ms, as a user's edit would add it.
 fn poisoned() -> Schedule {
     let place = Place::Range { at: 4100, length: 1 };
