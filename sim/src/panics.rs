@@ -199,8 +199,10 @@ mod tests {
 
     #[test]
     fn only_a_contract_is_taken_for_one() {
-        let broken = || seedfast_boundary::break_contract("I7", "ensures", format_args!("it went back"));
-        let contract = super::catch::<()>(|| broken()).unwrap_err();
+        fn broken() {
+            seedfast_boundary::break_contract("I7", "ensures", format_args!("it went back"))
+        }
+        let contract = super::catch(broken).unwrap_err();
         assert!(
             contract.is_contract && contract.identity.invariant == FailureName::user("I7"),
             "{contract:?}"

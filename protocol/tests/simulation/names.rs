@@ -5,8 +5,10 @@ use seedfast_protocol::prelude::*;
 use seedfast_sim::evidence::SubjectKind;
 use serde_json::Value;
 
+type Tick = fn(u64);
+
 /// It calls a function with a random number at each tick.
-struct Ticking(fn(u64));
+struct Ticking(Tick);
 
 impl TypedProcess for Ticking {
     type Message = ();
@@ -26,7 +28,7 @@ impl TypedProcess for Ticking {
 
 type Ticks = Protocol<NoClients<Ticking>>;
 
-fn ticks(tick: fn(u64)) -> Ticks {
+fn ticks(tick: Tick) -> Ticks {
     Protocol::without_clients("ticks", 2, move |_| Ticking(tick)).faults(&[])
 }
 
@@ -44,7 +46,7 @@ fn kinds(protocol: Ticks) -> Vec<String> {
 
 #[test]
 fn a_panic_is_one_kind_whatever_its_words() {
-    let panics: [(fn(u64), &str); 4] = [
+    let panics: [(Tick, &str); 4] = [
         (|number| panic!("order {number} has no owner"), "order # has no owner"),
         (|number| panic!("contract {number} has no owner"), "contract # has no owner"),
         (|number| panic!("contract {number} (requires): an owner"), "contract # (requires): an owner"),

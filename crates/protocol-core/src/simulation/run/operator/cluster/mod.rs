@@ -238,7 +238,7 @@ impl OperatedCluster {
             }
             return Some(
                 FailureRecord::new(FailureName::ChangeOfMembers, what)
-                    .quoting(&attempt)
+                    .quoting(attempt)
                     .naming(members.iter()),
             );
         }
